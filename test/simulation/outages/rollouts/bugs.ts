@@ -42,7 +42,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
       },
       {
         file: DECISIONS_MODULE,
-        find: "findHalt(group, wanted.change) && state.failure?.halt !== 'pending'",
+        find: "findHalt(group, wanted.change) && failure?.halt !== 'pending'",
         replace: 'false',
       },
       { file: COORDINATOR_MODULE, find: 'findHalt(group, state.wanted.change) !== undefined', replace: 'false' },
@@ -118,8 +118,8 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     patches: [
       {
         file: DECISIONS_MODULE,
-        find: "return { kind: 'queue' };\n    //",
-        replace: "return { kind: isCanaryTrack(wanted.change.track) ? 'cure' : 'queue' };\n    //",
+        find: "? { kind: 'queue' } : decideCure",
+        replace: "? { kind: isCanaryTrack(wanted.change.track) ? 'cure' : 'queue' } : decideCure",
       },
     ],
     faults: ['canary', 'promote', 'abort'],
