@@ -25,7 +25,7 @@ import {
   resolveInclude,
 } from './includes/include-files.ts';
 import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
-import { acceptAll } from './options/apply-options.ts';
+import { acceptAll, withoutFaults } from './options/apply-options.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { checkCombinations, checkIncludes } from './sample-check.ts';
@@ -242,7 +242,9 @@ export class ProxyTemplate {
     const save = noop ? resolveLookupFile : writeLookupFile;
     const saveTable = onOutput ? undefined : (text: string, extension: string) => save(dest, text, extension);
     const appliesOptions = !this.#hasOwnTemplate || OPTION_FIELDS.every((name) => base.outline().fields.has(name));
-    const judge = appliesOptions ? (this.#checker?.judge ?? acceptAll) : undefined;
+    const judge = appliesOptions
+      ? withoutFaults(PROXIES[settings.name], includes, this.#checker?.judge ?? acceptAll)
+      : undefined;
     const sources = { settings, includes, judge, standalone: settings.standalone, saveTable };
     const template: CompiledTemplate = {
       ...base,

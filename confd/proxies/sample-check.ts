@@ -10,15 +10,7 @@ import { formatRouteKey, isWildcard } from '../../model/routes/route.ts';
 import { formatUpstreamName } from '../../model/routes/upstream.ts';
 import { renderBuiltIn } from './built-in.ts';
 import type { TemplateOptions } from './common/setup.ts';
-import { listIncludeNames } from './common/sites.ts';
-import {
-  ALL_HOSTS,
-  GLOBAL,
-  type IncludeTexts,
-  isSnippetKey,
-  resolveInclude,
-  toSnippetKey,
-} from './includes/include-files.ts';
+import { type IncludeTexts, isSnippetKey, resolveInclude } from './includes/include-files.ts';
 import type { Combination } from './options/apply-options.ts';
 import { PROXIES } from './proxies.ts';
 
@@ -84,14 +76,6 @@ export async function checkCombinations(
   options: TemplateOptions,
   dest: string,
 ): Promise<string | undefined> {
-  const proxy = PROXIES[options.name];
-  for (const { host = '', options: each } of combinations) {
-    const snippets = each.snippets.map(toSnippetKey);
-    const names = [GLOBAL, ALL_HOSTS, ...listIncludeNames(host), ...snippets].filter((name) => texts.has(name));
-    const own = new Map(names.map((name) => [name, texts.get(name)!]));
-    const fault = proxy.findOptionFault?.({ texts: own, snippets, grpc: each.grpc });
-    if (fault !== undefined) return fault;
-  }
   const byHost = groupBy(combinations, ({ host = SAMPLE_HOST }) => host);
   const sites = [...byHost].map(([host, own]) =>
     createSite(
@@ -100,7 +84,7 @@ export async function checkCombinations(
     ),
   );
   const complaint = await checkSites(sites, texts, options, dest);
-  return complaint && `${proxy.label} rejects its options: ${complaint}`;
+  return complaint && `${PROXIES[options.name].label} rejects its options: ${complaint}`;
 }
 
 /** Like {@link checkIncludes}, for the configuration that `render` returns for a private directory. */

@@ -36,7 +36,8 @@ export interface InvalidRoute {
 
 export function parseRoute(text: string): Route | InvalidRecord {
   const [targetText = '', ...words] = text.split(':');
-  if (/use=[^:]*,|,use=/.test(text)) return new InvalidRecord('separate snippets with colons, as in HOST:use=a:use=b');
+  if (text.includes(',') && text.includes('use='))
+    return new InvalidRecord('separate snippets with colons, as in HOST:use=a:use=b');
   if (/^["'`]|["'`]$/.test(text)) return new InvalidRecord('remove the quotes');
   if (/[ \t;]/.test(text))
     return new InvalidRecord('a route cannot contain spaces or semicolons; separate routes with commas');
@@ -53,7 +54,7 @@ export function parseRouteOrPlaceholder(text: string): Route | undefined {
   const route = parseRoute(text);
   if (!(route instanceof InvalidRecord)) return route;
   // A path already matches everything under it.
-  const targetText = /^[^:,]*?(?=\s*:|,use=|\/\*:.*use=)/.exec(text)?.[0];
+  const targetText = /^[^:,]*?(?=\s*:|,.*use=|\/\*:.*use=)/.exec(text)?.[0];
   const target = findUrlSyntax(text) ?? parseTarget(targetText ?? '');
   if (target instanceof InvalidRecord) return undefined;
   return { ...target, strip: false, options: { ...NO_OPTIONS, isInvalid: true } };
@@ -126,11 +127,17 @@ export function splitRoutes(text: string): string[] {
   const routes: string[][] = [];
   for (const item of text.split(',').map((each) => each.trim())) {
     const previous = routes.at(-1);
-    const isSnippet = /:use=[^:]*$/.test(previous?.[0] ?? '') && SNIPPET_NAME.test(item) && item !== 'localhost';
-    if (previous !== undefined && (isSnippet || item.startsWith('use='))) previous.push(item);
+    if (previous?.[0] !== undefined && continuesRoute(previous[0], item)) previous.push(item);
     else if (item !== '') routes.push([item]);
   }
   return routes.map((items) => items.join());
+}
+
+/** A host without a dot is taken for a snippet's name, unless the route's own host has none either. */
+function continuesRoute(route: string, item: string): boolean {
+  const name = item.replace(/:.*/s, '').toLowerCase();
+  const isSnippetName = SNIPPET_NAME.test(name) && name !== 'localhost' && /^(?:\/|[^/:]*\.).*:use=/s.test(route);
+  return isSnippetName || /^(?::.*)?use=/s.test(item);
 }
 
 /** Parses the routes that one instance declares. */

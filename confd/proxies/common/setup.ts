@@ -70,7 +70,7 @@ export interface ProxyDefinition {
   /** Explains why include files cannot work as intended, although they may pass the proxy's check. */
   findIncludeFault?(texts: IncludeTexts): string | undefined;
   /** Explains why a route's files would weaken each other, although they may pass the proxy's check. */
-  findOptionFault?(files: OptionFiles): string | undefined;
+  readonly findOptionFault?: (files: OptionFiles) => string | undefined;
   /** Names what this build lacks for `--trusted-proxies`. */
   findTrustRequirement?(build: ProxyBuild): string | undefined;
   /** Checks `sample`, a file in a private directory, as if it were the resource's destination `dest`. */

@@ -78,7 +78,10 @@ export function findOptionFault({ texts, snippets, grpc }: OptionFiles): string 
     const faults = snippets.flatMap((snippet, at) => {
       const earlier = names.slice(0, names.indexOf(snippet));
       const isFollowed = grpc || at < snippets.length - 1;
+      const fault = findSnippetFault(texts.get(snippet)!, files.get(snippet)!);
       return [
+        fault && `${snippet}.conf: ${fault}`,
+        findHiddenHeader(files, snippet, snippets.slice(0, at)),
         findOverriddenDenial(files, snippet, earlier),
         findReplacedAuth(files, snippet, earlier),
         isFollowed && files.get(snippet)!.some(breaks) && `"break" in ${snippet}.conf would skip later directives`,
@@ -90,6 +93,19 @@ export function findOptionFault({ texts, snippets, grpc }: OptionFiles): string 
 
 const breaks = ({ name, values, children }: Statement): boolean =>
   name === 'break' || (name === 'rewrite' && values[2] === 'break') || (name === 'if' && children.some(breaks));
+
+/** Only the last `if` that matches keeps its headers. */
+function findHiddenHeader(files: Files, snippet: string, earlier: readonly string[]): string | undefined {
+  const listConditions = (file: string): string[][] =>
+    files
+      .get(file)!
+      .flatMap(({ name, children }) => (name === 'if' ? [children.map((child) => child.name)] : []))
+      .filter((names) => !names.includes('return'));
+  const hidden = earlier.find((file) => listConditions(file).some((names) => names.includes('add_header')));
+  return hidden !== undefined && listConditions(snippet).length > 0
+    ? `"if" in ${snippet}.conf would hide the headers that an "if" in ${hidden}.conf adds`
+    : undefined;
+}
 
 function findReplacedAuth(files: Files, snippet: string, earlier: readonly string[]): string | undefined {
   for (const directive of AUTH_DIRECTIVES.filter((each) => has(files, snippet, each))) {

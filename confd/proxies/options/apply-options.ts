@@ -6,9 +6,9 @@ import { admitFairly } from '../../../model/routes/fair-share.ts';
 import { formatOptions } from '../../../model/routes/options.ts';
 import { hasOptions, type Refusals, withoutServers } from '../../routes/refusals.ts';
 import { type ProxyOptions, UNVERIFIED_CA } from '../common/settings.ts';
-import { toSeconds } from '../common/setup.ts';
+import { type ProxyDefinition, toSeconds } from '../common/setup.ts';
 import { type AppliedOptions, listIncludeNames, type ProxyRoute, type ProxySite } from '../common/sites.ts';
-import { type Includes, toSnippetKey } from '../includes/include-files.ts';
+import { ALL_HOSTS, GLOBAL, type Includes, toSnippetKey } from '../includes/include-files.ts';
 
 /** Bounds the time that the checks take. */
 export const COMBINATIONS_MAX = 1_000;
@@ -27,6 +27,28 @@ export interface Combination {
 export type Judge = (combinations: readonly Combination[]) => ReadonlyMap<string, string>;
 
 export const acceptAll: Judge = () => new Map();
+
+/**
+ * Passes only the combinations without a known fault on to `next`. This runs at every render, because the files that a snippet
+ * includes can change unnoticed.
+ */
+export function withoutFaults(
+  { findOptionFault }: Pick<ProxyDefinition, 'findOptionFault'>,
+  { texts }: Includes,
+  next: Judge,
+): Judge {
+  return (combinations) => {
+    const faults = new Map<string, string>();
+    for (const { key, host = '', options } of combinations) {
+      const snippets = options.snippets.map(toSnippetKey);
+      const names = [GLOBAL, ALL_HOSTS, ...listIncludeNames(host), ...snippets].filter((name) => texts.has(name));
+      const own = new Map(names.map((name) => [name, texts.get(name)!]));
+      const fault = findOptionFault?.({ texts: own, snippets, grpc: options.grpc });
+      if (fault !== undefined) faults.set(key, fault);
+    }
+    return new Map([...faults, ...next(combinations.filter(({ key }) => !faults.has(key)))]);
+  };
+}
 
 export interface OptionSources {
   readonly includes: Includes;

@@ -156,7 +156,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
   });
 });
 
-it("keeps nginx's other headers in a snippet's condition, and uses its error page after a retry", async (context) => {
+it("handles conditions, error pages and included files in nginx's snippets", async (context) => {
   requirePeers(context, 'nginx');
   const balancer = new Balancer('nginx');
   context.onTestFinished(() => balancer.close());
@@ -175,4 +175,14 @@ it("keeps nginx's other headers in a snippet's condition, and uses its error pag
   expect([...headers.keys()]).toEqual(expect.arrayContaining(['x-all', 'x-cors', 'x-other']));
   expect(headers.get('set-cookie')).toContain('roster_');
   for (const method of ['GET', 'POST']) expect(await balancer.ask('localhost', '/dead', { method })).toBe(418);
+
+  const included = join(balancer.directory, 'included');
+  await writeFile(included, '');
+  await balancer.writeInclude('snippets/outer', `include ${included}; deny all;`);
+  await balancer.register('outer/1', ['outer.localhost:use=outer']);
+  const post = () => balancer.ask('outer.localhost', '/', { method: 'POST' });
+  await eventually(post).toBe(403);
+  await writeFile(included, 'limit_except GET { allow all; }');
+  await balancer.register('other/1', ['other.localhost']);
+  await eventually(post).toBe(503);
 });

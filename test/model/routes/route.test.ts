@@ -90,6 +90,8 @@ describe('the grammar', () => {
     [`a.com/x${':use=a'.repeat(70)}`, 'a.com/x:invalid'],
     ['a.com/x:use=headers, office', 'a.com/x:invalid'],
     ['a.com/x:use=headers,use=office', 'a.com/x:invalid'],
+    ['a.com/x:use=headers:sticky,Office:grpc', 'a.com/x:invalid'],
+    ['a.com/x,:use=office', 'a.com/x:invalid'],
     ['a.com/x,use=office', 'a.com/x:invalid'],
     ['a.com/x/*:strip:use=sso', 'a.com/x:invalid'],
     ['a.com/x/*:strip', undefined],
@@ -100,6 +102,13 @@ describe('the grammar', () => {
     const [{ placeholder }] = parseDeclaredRoutes(declareRoutes([text]).routes).invalid as [InvalidRoute];
     expect(placeholder && formatRoute(placeholder)).toBe(expected);
   });
+
+  it.each(['a.com:use=a,b.com:use=a', 'wiki:use=a,git:use=a', 'a.com:use=a,localhost', 'a.com:sticky,git'])(
+    'splits %s',
+    (text) => {
+      expect(declareRoutes([text]).routes).toEqual(text.split(','));
+    },
+  );
 
   it('skips open routes rather than protected ones', () => {
     const texts = [...Array.from({ length: 70 }, (_, index) => `/${index}`), '/admin:use=sso'];

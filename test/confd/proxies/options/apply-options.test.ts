@@ -104,6 +104,16 @@ it.each<['nginx' | 'haproxy', Record<string, string>, string | undefined]>([
     { 'a.com': 'tcp-request content accept if HTTP', 'snippets/a': 'tcp-request  content reject' },
     'a.com.conf would skip',
   ],
+  ['haproxy', { 'snippets/a': '"http-request" al"low"#c' }, 'would skip later rules'],
+  ['haproxy', { 'snippets/a': 'tcp-request content \\x61ccept' }, 'spell it out'],
+  ['haproxy', { 'snippets/a': 'http-request "$ACTION"' }, 'spell it out'],
+  ['haproxy', { 'snippets/a': 'http-request set-header A "$B"\ncompression type a\\ b' }, undefined],
+  [
+    'nginx',
+    { 'snippets/a': 'if ($a) { add_header A 1; }', 'snippets/b': 'if ($b) { set $c 1; }' },
+    'would hide the headers',
+  ],
+  ['nginx', { 'snippets/a': 'if ($a) { add_header A 1; }', 'snippets/b': 'if ($b) { return 403; }' }, undefined],
   ['haproxy', { 'snippets/a': 'http-response allow', 'snippets/b': 'http-response deny' }, 'a.conf would skip'],
   [
     'haproxy',
