@@ -54,7 +54,7 @@ export function parseRouteOrPlaceholder(text: string): Route | undefined {
   const route = parseRoute(text);
   if (!(route instanceof InvalidRecord)) return route;
   // A path already matches everything under it.
-  const targetText = /^[^:,]*?(?=\s*:|,.*use=|\/\*:.*use=)/.exec(text)?.[0];
+  const targetText = /^[^:,]*?(?=\s*:|,.*use=|\/\*:.*use=)/.exec(text.slice(0, ROUTE_CHARS_MAX))?.[0];
   const target = findUrlSyntax(text) ?? parseTarget(targetText ?? '');
   if (target instanceof InvalidRecord) return undefined;
   return { ...target, strip: false, options: { ...NO_OPTIONS, isInvalid: true } };
@@ -136,7 +136,8 @@ export function splitRoutes(text: string): string[] {
 /** A host without a dot is taken for a snippet's name, unless the route's own host has none either. */
 function continuesRoute(route: string, item: string): boolean {
   const name = item.replace(/:.*/s, '').toLowerCase();
-  const isSnippetName = SNIPPET_NAME.test(name) && name !== 'localhost' && /^(?:\/|[^/:]*\.).*:use=/s.test(route);
+  const takesSnippets = /^(?:\/|[^/:.]*\.).*:use=/s.test(route.slice(0, ROUTE_CHARS_MAX));
+  const isSnippetName = takesSnippets && SNIPPET_NAME.test(name) && name !== 'localhost';
   return isSnippetName || /^(?::.*)?use=/s.test(item);
 }
 

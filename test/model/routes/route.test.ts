@@ -110,6 +110,12 @@ describe('the grammar', () => {
     },
   );
 
+  it.each([' ', 'a.', ':', ',a'])('does not stall on a megabyte of %j', (filler) => {
+    const text = `a.com/x:use=a,b.${filler.repeat(500_000)}x,y`;
+    expect(declareRoutes([text]).routes![0]).toBe('a.com/x:use=a');
+    expect(parseDeclaredRoutes([`b.${filler.repeat(500_000)}_`]).routes).toEqual([]);
+  });
+
   it('skips open routes rather than protected ones', () => {
     const texts = [...Array.from({ length: 70 }, (_, index) => `/${index}`), '/admin:use=sso'];
     expect(parseDeclaredRoutes(declareRoutes(texts).routes).routes.map(formatRoute)).toContain('/admin:use=sso');
