@@ -12,7 +12,7 @@ const ELLIPSIS = '...';
  * readers can report them. Without routes, the field is omitted.
  */
 export function declareRoutes(texts: readonly string[] = []): Pick<Instance, 'routes'> {
-  const all = texts.flatMap(splitRoutes).map(truncate);
+  const all = splitRoutes(texts.join()).map(truncate);
   const routes = all.length > INSTANCE_ROUTES_MAX ? putProtectedFirst(all).slice(0, INSTANCE_ROUTES_MAX + 1) : all;
   return routes.length === 0 ? {} : { routes };
 }

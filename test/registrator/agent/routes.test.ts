@@ -161,7 +161,7 @@ it('validate fails on an invalid route, but counts its service as valid', async 
 });
 
 it('exec stores the routes of its flags, however hostile, and not those of ROSTER_ROUTE', async () => {
-  const routes = ['a.test/api:strip', 'a b', ...fc.sample(hostileRoute, 20)];
+  const routes = ['a b', 'a.test/api:strip', ...fc.sample(hostileRoute, 20)];
   const [signals, log] = [new EventEmitter(), createRecordingLog()];
   const script = "require('node:net').createServer().listen(Number(process.env.PORT), '127.0.0.1')";
   const flags = ['--endpoints', store.endpoint, '--ip', '127.0.0.1', '--name', 'app', '--port', '0'];

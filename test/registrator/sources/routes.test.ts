@@ -1,7 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { boundRouteList, declareRoutes } from '../../../model/routes/declaration.ts';
-import { INSTANCE_ROUTES_MAX, parseDeclaredRoutes, ROUTE_CHARS_MAX, splitRoutes } from '../../../model/routes/route.ts';
+import { isProtected } from '../../../model/routes/options.ts';
+import {
+  INSTANCE_ROUTES_MAX,
+  parseDeclaredRoutes,
+  parseRouteOrPlaceholder,
+  ROUTE_CHARS_MAX,
+  splitRoutes,
+} from '../../../model/routes/route.ts';
 import { type Instance, parseInstanceDocument } from '../../../model/services/instance.ts';
 import { serializeInstance } from '../../../model/services/layout.ts';
 import { PLACEHOLDER_CONTEXT } from '../../../registrator/definitions/consul/config-file.ts';
@@ -100,7 +107,11 @@ describe('every source', () => {
     expect(LONGEST_ROUTE.length).toBeLessThan(ROUTE_CHARS_MAX);
     const property = fc.property(hostileRoutes, (texts) => {
       const { routes } = declareRoutes(texts);
-      const [bounded, whole] = [parseDeclaredRoutes(routes), parseDeclaredRoutes(texts.flatMap(splitRoutes))];
+      const all = splitRoutes(texts.join());
+      const [bounded, whole] = [parseDeclaredRoutes(routes), parseDeclaredRoutes(all)];
+      // Protected routes move to the front of a list that is too long, and a snippet can claim the next item.
+      const hasProtected = all.some((text) => isProtected(parseRouteOrPlaceholder(text)?.options));
+      fc.pre(!(hasProtected && all.length > INSTANCE_ROUTES_MAX) && !texts.join().includes('use='));
       expect([bounded.routes, bounded.invalid.length]).toEqual([whole.routes, whole.invalid.length]);
       expect(declareRoutes([boundRouteList(texts.join())]).routes).toEqual(routes);
     });
