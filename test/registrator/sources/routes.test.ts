@@ -109,11 +109,13 @@ describe('every source', () => {
       const { routes } = declareRoutes(texts);
       const all = splitRoutes(texts.join());
       const [bounded, whole] = [parseDeclaredRoutes(routes), parseDeclaredRoutes(all)];
-      // Protected routes move to the front of a list that is too long, and a snippet can claim the next item.
+      // Protected routes move to the front of a list that is too long.
       const hasProtected = all.some((text) => isProtected(parseRouteOrPlaceholder(text)?.options));
-      fc.pre(!(hasProtected && all.length > INSTANCE_ROUTES_MAX) && !texts.join().includes('use='));
+      fc.pre(!(hasProtected && all.length > INSTANCE_ROUTES_MAX));
       expect([bounded.routes, bounded.invalid.length]).toEqual([whole.routes, whole.invalid.length]);
-      expect(declareRoutes([boundRouteList(texts.join())]).routes).toEqual(routes);
+      // Truncation can cut an invalid route that contains commas at any point.
+      if (!routes?.some((text) => text.includes(',')))
+        expect(declareRoutes([boundRouteList(texts.join())]).routes).toEqual(routes);
     });
     fc.assert(property);
   });
