@@ -83,7 +83,7 @@ async function pause(context: Context, args: readonly string[]): Promise<void> {
     for (const line of details) context.print(`  ${line}`);
   }
   if (groups === undefined) {
-    context.warn("Warning: you may not read the instances' reports, so it is unknown which of them obey the pause");
+    context.warn("Warning: cannot confirm the pause: no permission to read the instances' reports");
     return;
   }
   warnOlderMembers(context, groups);

@@ -41,7 +41,7 @@ export function warnUnpausableMembers(context: Context, groups: readonly GroupPr
   const names = listUnpausableNames(groups);
   if (names.length === 0) return;
   const list = sanitizeForTerminal(formatNameList(names));
-  context.warnOnce(`Warning: these instances may not read the releases, and so ignore the pause:\n  ${list}`);
+  context.warnOnce(`Warning: these instances cannot read the releases, and so ignore the pause:\n  ${list}`);
 }
 
 const limitLines = (lines: readonly string[]): readonly string[] =>
