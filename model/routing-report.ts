@@ -1,4 +1,5 @@
 /** What a renderer publishes about a file that uses `routes`, so that others can compute the table that it serves. */
+import { type CertificateReport, isCertificateReport } from './certificates/report.ts';
 import { isObject, isOptionalString, isRecordOf, isString, isStringList } from './json.ts';
 
 /** Limit on the entries of each list in a report. */
@@ -37,8 +38,10 @@ export interface RoutingReport {
   readonly unserved?: readonly UnservedHost[] | undefined;
   /** Omitted before version 0.5.0, which skips every route with an option other than `strip`. */
   readonly refused?: readonly RefusedRoute[] | undefined;
-  /** One sentence for each certificate that cannot be used. */
+  /** One sentence for each unusable file or record, and for each entry of `certificates` that has a problem. */
   readonly certificateProblems: readonly string[];
+  /** Omitted before version 0.5.0. */
+  readonly certificates?: CertificateReport | undefined;
   /** One sentence for each include file that is not in use as it is. Omitted if there is none. */
   readonly includeProblems?: readonly string[] | undefined;
   /** Set if the template is a copy of the built-in template of the older `version`. */
@@ -48,7 +51,7 @@ export interface RoutingReport {
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
   const { policy, retained, held, unserved = [], refused = [] } = value;
-  const { certificateProblems, includeProblems = [], outdatedTemplate } = value;
+  const { certificateProblems, certificates, includeProblems = [], outdatedTemplate } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);
   return (
@@ -64,6 +67,7 @@ export function isRoutingReport(value: unknown): value is RoutingReport {
     Array.isArray(refused) &&
     refused.every((item) => isObject(item) && isOptionalString(item.route) && isString(item.reason)) &&
     isStringList(certificateProblems) &&
+    (certificates === undefined || isCertificateReport(certificates)) &&
     isStringList(includeProblems) &&
     (outdatedTemplate === undefined ||
       (isObject(outdatedTemplate) && [outdatedTemplate.path, outdatedTemplate.version].every(isString)))

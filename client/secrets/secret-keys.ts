@@ -2,13 +2,12 @@
  * Encrypts strings for holders of a key file. `sealed(KEY.DATA)` can appear anywhere in a value, and the store only
  * ever sees that form. DATA is the base64url-encoded AES-256-GCM nonce, ciphertext and tag.
  */
-import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
+import { hkdfSync, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { ENCRYPTED_PATTERN, SEALED_PATTERN } from '../../model/config/encrypted-value.ts';
+import { decryptData, encryptData } from './aes-gcm.ts';
 import { SpringCipher } from './spring-cipher.ts';
 
-const NONCE_BYTES = 12;
-const TAG_BYTES = 16;
 const KEY_BYTES = 32;
 const SPRING_PASSWORD = 'cipher';
 const SPRING_SALT = 'cipher-salt';
@@ -85,6 +84,12 @@ export class SecretKeys {
     return [...this.#keys.keys()];
   }
 
+  /** Returns the keys for another purpose (HKDF, RFC 5869), by name and in the same order. */
+  derive(purpose: string): Map<string, Uint8Array> {
+    const expand = (key: Uint8Array): Uint8Array => new Uint8Array(hkdfSync('sha256', key, '', purpose, KEY_BYTES));
+    return new Map([...this.#keys].map(([name, key]) => [name, expand(key)]));
+  }
+
   encrypt(text: string): string {
     const [first] = this.#keys;
     if (first === undefined) {
@@ -93,10 +98,7 @@ export class SecretKeys {
       );
     }
     const [name, key] = first;
-    const nonce = randomBytes(NONCE_BYTES);
-    const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(name));
-    const data = Buffer.concat([nonce, cipher.update(text, 'utf8'), cipher.final(), cipher.getAuthTag()]);
-    return `sealed(${name}.${data.toString('base64url')})`;
+    return `sealed(${name}.${encryptData(key, text, name)})`;
   }
 
   /**
@@ -139,19 +141,11 @@ export class SecretKeys {
   #decrypt(name: string, encoded: string): string {
     const key = this.#keys.get(name);
     if (key === undefined) throw preconditionError(`encrypted with key ${name}, which is not in ${this.#file}`);
-    const data = Buffer.from(encoded, 'base64url');
-    const end = data.length - TAG_BYTES;
-    try {
-      const decipher = createDecipheriv('aes-256-gcm', key, data.subarray(0, NONCE_BYTES), {
-        authTagLength: TAG_BYTES,
-      });
-      decipher.setAAD(Buffer.from(name)).setAuthTag(data.subarray(end));
-      return Buffer.concat([decipher.update(data.subarray(NONCE_BYTES, end)), decipher.final()]).toString('utf8');
-    } catch {
-      throw preconditionError(
-        `cannot decrypt with key ${name} in ${this.#file}: the key is wrong or the value was modified`,
-      );
-    }
+    const text = decryptData(key, encoded, name);
+    if (text !== undefined) return text;
+    throw preconditionError(
+      `cannot decrypt with key ${name} in ${this.#file}: the key is wrong or the value was modified`,
+    );
   }
 }
 

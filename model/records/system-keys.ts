@@ -1,6 +1,7 @@
 /** Classifies the keys that Roster components write. */
 
 import { BACKUPS_PREFIX } from '../backup-report.ts';
+import { CERTIFICATES_PREFIX } from '../certificates/record-keys.ts';
 import { NODES_PREFIX } from '../fleet/node-record.ts';
 import { MIGRATION_PREFIX, RESERVED_PREFIXES } from '../prefixes.ts';
 import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
@@ -16,6 +17,7 @@ import { READS_PREFIX } from '../services/reads.ts';
  */
 export const REPORT_PREFIXES = [
   BACKUPS_PREFIX,
+  CERTIFICATES_PREFIX,
   FAILURES_PREFIX,
   HOLDS_PREFIX,
   NODES_PREFIX,

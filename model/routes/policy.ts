@@ -31,10 +31,14 @@ export function parseDomains(items: readonly string[]): RoutePolicy['domains'] |
   return Object.fromEntries(domains);
 }
 
-function parseDomain(text: string): string | InvalidRecord {
+export function parseDomain(text: string): string | InvalidRecord {
   if (text === ANY_DOMAIN) return text;
   return isWildcard(text) ? new InvalidRecord('remove the "*."; a domain includes its subdomains') : parseHost(text);
 }
+
+/** A domain includes itself and its subdomains. */
+export const isInDomains = (host: string, domains: readonly string[]): boolean =>
+  domains.some((domain) => domain === ANY_DOMAIN || `.${host}`.endsWith(`.${domain}`));
 
 /** Returns the most specific assigned domain that contains `host`. */
 export function findAssignedDomain({ domains }: RoutePolicy, host: string): string | undefined {

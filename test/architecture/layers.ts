@@ -21,7 +21,7 @@ export const LAYERS: Record<string, readonly string[]> = {
     'etcd mirror',
     'enrollment history live presence',
     'catalog registration secrets',
-    'config',
+    'certificates config',
     'recipes rollout',
     'app browser flags',
     'index.ts',
@@ -73,6 +73,9 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Flags, environment variables and connection settings shared by all commands.
   'lib/flags': ['lib/host', 'core/util'],
   'lib/cli': ['lib/flags', 'lib/host', 'core/util'],
+  // Reads certificates and their keys from files.
+  'lib/certificates': ['lib/host', 'core/util'],
+  'lib/acme': ['lib/certificates', 'lib/host', 'core/util'],
   // The HTTP listener shared by the agent and the renderer.
   'lib/http': ['lib/host'],
   // Strings that may contain arbitrary bytes, with Go's string semantics.
@@ -400,6 +403,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/storage',
     'server/config',
     'client',
+    'lib/certificates',
     'lib/flags',
     'lib/formats',
     'model',
@@ -437,7 +441,18 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Events that the renderer emits while it runs.
   'confd/events.ts': [],
   'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
-  'confd/routes': ['model', 'lib/go-template', 'lib/host', 'core/util'],
+  'confd/routes': [
+    'confd/keys/secret-key-file.ts',
+    'client',
+    'model',
+    'lib/acme',
+    'lib/certificates',
+    'lib/go-template',
+    'lib/host',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
   'confd/services': [
     'confd/routes',
     'confd/keys',

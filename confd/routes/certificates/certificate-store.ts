@@ -6,19 +6,19 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
-import type { CertificateSet } from '../../../lib/go-template/routes.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { replaceFile } from '../../../lib/host/replace-file.ts';
-import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
-import { parseHost, toWildcard } from '../../../model/routes/route.ts';
-import { type Certificate, parseCertificate } from './certificate.ts';
+import { type Certificate, parseCertificate } from '../../../lib/certificates/certificate.ts';
 import {
-  CERTIFICATES_MAX,
   type CertificateFiles,
   listCertificateFiles,
   readCertificateText,
   readVersion,
-} from './certificate-files.ts';
+} from '../../../lib/certificates/certificate-files.ts';
+import type { CertificateSet } from '../../../lib/go-template/routes.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
+import { replaceFile } from '../../../lib/host/replace-file.ts';
+import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import { CERTIFICATES_MAX } from '../../../model/certificates/records.ts';
+import { parseHost, toWildcard } from '../../../model/routes/route.ts';
 
 /** Polling also notices renewals behind symbolic links. */
 export const SCAN_INTERVAL_MS = 5_000;

@@ -1,9 +1,8 @@
 /** Finds certificates and their keys in a directory and its subdirectories, as the common tools lay them out. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { decodeText } from '../../../core/util/decode-text.ts';
+import { decodeText } from '../../core/util/decode-text.ts';
 
-export const CERTIFICATES_MAX = 5_000;
 const FILE_BYTES_MAX = 1024 * 1024;
 
 /** Excludes mkcert's keys and the `ca.crt` of a Kubernetes secret. */
