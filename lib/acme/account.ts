@@ -1,0 +1,41 @@
+import { AcmeError } from './authority.ts';
+import type { Channel } from './channel.ts';
+import { isProblem, ProblemError } from './problems.ts';
+import { type Directory, parseAccount, parseDirectory, parseLocation } from './responses.ts';
+
+export interface Session extends Directory {
+  readonly accountUrl: string;
+}
+
+/** Reads the directory, and finds or creates the account (RFC 8555, section 7.3). This accepts the CA's terms. */
+export async function openSession(
+  channel: Channel,
+  { directory: directoryUrl, email }: { readonly directory: string; readonly email: string },
+  signal: AbortSignal,
+): Promise<Session> {
+  const directory = parseDirectory((await channel.get(directoryUrl, signal)).body);
+  // Unescaped, these characters would start header fields, a second address, a fragment or an escape.
+  const contact = [`mailto:${email.replace(/[?,#%]/g, encodeURIComponent)}`];
+  const reply = await channel
+    .post(directory, { url: directory.newAccount, payload: { termsOfServiceAgreed: true, contact } }, signal)
+    .catch((error: unknown) => {
+      throw explainRejection(error, directory);
+    });
+  const session = { ...directory, accountUrl: parseLocation(reply, directory.newAccount, 'account') };
+  const stored = parseAccount(reply.body);
+  // Let's Encrypt stores no contacts, so their absence is no reason for an update.
+  if (stored.length > 0 && (stored.length > 1 || stored[0] !== contact[0])) {
+    await channel.post(session, { url: session.accountUrl, payload: { contact } }, signal);
+  }
+  return session;
+}
+
+/** The directory's flag alone is no reason to give up, because the key may already have an account. */
+function explainRejection(error: unknown, { requiresExternalAccount }: Directory): unknown {
+  if (!(error instanceof ProblemError) || error.kind !== 'rejected') return error;
+  if (!requiresExternalAccount && !isProblem(error, 'externalAccountRequired')) return error;
+  return new AcmeError(
+    'rejected',
+    `the CA requires external account binding, which Roster does not support; use another CA, or import its certificates (${error.message})`,
+  );
+}

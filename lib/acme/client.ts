@@ -1,0 +1,199 @@
+/** An ACME client (RFC 8555 and RFC 9773). The X.509 library is slow to load, so import this file on demand. */
+import { toErrorMessage } from '../host/log.ts';
+import { withChildSignal, withTimeout } from '../host/wait.ts';
+import { openSession, type Session } from './account.ts';
+import { AcmeError, type Authority, CALL_TIMEOUT_MS, type Order, type RenewalWindow } from './authority.ts';
+import { Channel, type Post, type Reply } from './channel.ts';
+import { cleanText, isProblem } from './problems.ts';
+import { parseAuthorization, parseChain, parseLocation, parseOrder, parseRenewalWindow } from './responses.ts';
+import { createSigner, type Signer } from './signer.ts';
+import { createHttpsTransport, type Transport } from './transport.ts';
+
+export interface AcmeClientOptions {
+  /** The URL of the CA's directory. */
+  readonly directory: string;
+  readonly email: string;
+  /** A P-256 private key in PEM format. */
+  readonly accountKey: string;
+  readonly userAgent: string;
+  /** The trust anchors for the CA's API, in PEM format. They replace the default ones. */
+  readonly ca?: string | undefined;
+  /** Aborts all calls. */
+  readonly signal: AbortSignal;
+}
+
+/** With both parts replaced, the client uses no I/O and no cryptography. */
+export interface AcmeClientParts {
+  readonly transport?: Transport;
+  readonly signer?: Signer;
+}
+
+interface Call {
+  readonly session: Session;
+  readonly signal: AbortSignal;
+}
+
+export class AcmeClient implements Authority {
+  readonly #options: AcmeClientOptions;
+  readonly #signer: Signer;
+  readonly #channel: Channel;
+  #session: Session | undefined;
+  #connecting: Promise<Session> | undefined;
+
+  constructor(options: AcmeClientOptions, { transport, signer }: AcmeClientParts = {}) {
+    this.#options = options;
+    this.#signer = signer ?? createSigner(options.accountKey);
+    this.#channel = new Channel(transport ?? createHttpsTransport(options.ca), this.#signer, options.userAgent);
+  }
+
+  nowMs(): number {
+    return this.#channel.clock.nowMs();
+  }
+
+  async connect(): Promise<void> {
+    await this.#connect();
+  }
+
+  createOrder(host: string, replaces?: string): Promise<Order> {
+    return this.#call(async (call) => {
+      const { newOrder: url, renewalInfo } = call.session;
+      const identifiers = [{ type: 'dns', value: host }];
+      const isReplacement = replaces !== undefined && renewalInfo !== undefined;
+      const payload = isReplacement ? { identifiers, replaces } : { identifiers };
+      const reply = await this.#post(call, { url, payload }).catch((error: unknown) => {
+        if (!isReplacement || !isProblem(error, 'alreadyReplaced')) throw error;
+        return this.#post(call, { url, payload: { identifiers } });
+      });
+      return this.#toOrder(call, reply, parseLocation(reply, url, 'order'));
+    });
+  }
+
+  readOrder(url: string): Promise<Order> {
+    return this.#call(async (call) => this.#toOrder(call, await this.#post(call, { url }), url));
+  }
+
+  requestValidation(order: Order): Promise<{ readonly retryAfterMs?: number | undefined }> {
+    return this.#call(async (call) => {
+      const delays: number[] = [];
+      for (const url of order.authorizationUrls) {
+        const retryAfterMs = await this.#validate(call, url);
+        if (retryAfterMs !== undefined) delays.push(retryAfterMs);
+      }
+      return { retryAfterMs: delays.length === 0 ? undefined : Math.max(...delays) };
+    });
+  }
+
+  finalizeOrder(order: Order, host: string, key: string): Promise<Order> {
+    return this.#call(async (call) => {
+      const payload = { csr: await this.#signer.createCsr(host, key) };
+      return this.#toOrder(call, await this.#post(call, { url: order.finalizeUrl, payload }), order.url);
+    });
+  }
+
+  downloadCertificate(url: string): Promise<string> {
+    return this.#call(async (call) => {
+      const reply = await this.#post(call, { url, accept: 'application/pem-certificate-chain' });
+      return parseChain(reply.body);
+    });
+  }
+
+  readRenewalWindow(pem: string): Promise<RenewalWindow | undefined> {
+    return this.#call(async ({ session: { renewalInfo }, signal }) => {
+      if (renewalInfo === undefined) return undefined;
+      const certificateId = this.#signer.computeCertificateId(pem);
+      if (certificateId === undefined) return undefined;
+      try {
+        const reply = await this.#channel.get(`${renewalInfo.replace(/\/$/, '')}/${certificateId}`, signal);
+        const window = parseRenewalWindow(reply.body);
+        return window && { ...window, retryAfterMs: reply.retryAfterMs, certificateId };
+      } catch (error) {
+        if (error instanceof AcmeError && error.kind === 'rejected') return undefined;
+        throw error;
+      }
+    });
+  }
+
+  /** Returns the delay that the CA asks for. */
+  async #validate(call: Call, authorizationUrl: string): Promise<number | undefined> {
+    const reply = await this.#post(call, { url: authorizationUrl });
+    const { status, httpChallenge } = parseAuthorization(reply.body);
+    if (status !== 'pending') return undefined;
+    if (httpChallenge === undefined)
+      throw new AcmeError('rejected', 'the CA offers no HTTP-01 challenge for this host');
+    if (!httpChallenge.isPending) return reply.retryAfterMs;
+    try {
+      return (await this.#post(call, { url: httpChallenge.url, payload: {} })).retryAfterMs ?? reply.retryAfterMs;
+    } catch (error) {
+      // Let's Encrypt shows a challenge as pending while it is validating it, and rejects a second request.
+      if (isProblem(error, 'conflict')) return reply.retryAfterMs;
+      throw error;
+    }
+  }
+
+  async #toOrder(call: Call, { body, retryAfterMs }: Reply, url: string): Promise<Order> {
+    const order = { ...parseOrder(body, url), retryAfterMs };
+    if (order.status !== 'invalid' || order.error !== undefined) return order;
+    return { ...order, error: (await this.#findFailure(call, order)) ?? 'the CA gave no reason' };
+  }
+
+  async #findFailure(call: Call, order: Order): Promise<string | undefined> {
+    for (const url of order.authorizationUrls) {
+      try {
+        const { status, error } = parseAuthorization((await this.#post(call, { url })).body);
+        if (status !== 'pending' && status !== 'valid') return error ?? `the authorization is ${status}`;
+      } catch (error) {
+        // The order is invalid either way, and an error would hide that.
+        return cleanText(`cannot read the authorization: ${toErrorMessage(error)}`);
+      }
+    }
+    return undefined;
+  }
+
+  #post({ session, signal }: Call, post: Post): Promise<Reply> {
+    return this.#channel.post(session, post, signal);
+  }
+
+  /** Concurrent callers share one attempt, which has its own time limit. */
+  #connect(): Promise<Session> {
+    this.#connecting ??= this.#limit((signal) => openSession(this.#channel, this.#options, signal))
+      .then((session) => {
+        this.#session = session;
+        return session;
+      })
+      .finally(() => {
+        this.#connecting = undefined;
+      });
+    return this.#connecting;
+  }
+
+  /** Connects if necessary. Runs `work` a second time if the CA has forgotten the account. */
+  #call<T>(work: (call: Call) => Promise<T>): Promise<T> {
+    return this.#limit(async (signal) => {
+      const session = this.#session ?? (await this.#connect());
+      try {
+        return await work({ session, signal });
+      } catch (error) {
+        if (!isProblem(error, 'accountDoesNotExist')) throw error;
+        if (this.#session === session) this.#session = undefined;
+        return work({ session: this.#session ?? (await this.#connect()), signal });
+      }
+    });
+  }
+
+  async #limit<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { signal } = this.#options;
+    const result = await withChildSignal(signal, (inner) =>
+      withTimeout(
+        work(inner).then((value) => ({ value })),
+        CALL_TIMEOUT_MS,
+        signal,
+      ),
+    ).catch((error: unknown) => {
+      if (signal.aborted) return undefined;
+      throw error instanceof AcmeError ? error : new AcmeError('failed', cleanText(toErrorMessage(error)));
+    });
+    if (result !== undefined) return result.value;
+    if (signal.aborted) throw new AcmeError('unavailable', 'the request to the CA was canceled');
+    throw new AcmeError('unavailable', `the CA did not respond within ${CALL_TIMEOUT_MS / 1_000}s`);
+  }
+}

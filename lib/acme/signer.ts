@@ -1,0 +1,33 @@
+import { AcmeError } from './authority.ts';
+import { computeCertificateId } from './certificate-id.ts';
+import { createCsr } from './csr.ts';
+import { createRequestSigner, type RequestHeader } from './jws.ts';
+
+/** Everything that the client does with keys and certificates. */
+export interface Signer {
+  /** Returns the body of a request. `payload` is JSON, or empty for a POST-as-GET. */
+  signRequest(header: RequestHeader, payload: string): Promise<string>;
+  /** Returns the `csr` field of a request to finalize an order. */
+  createCsr(host: string, key: string): Promise<string>;
+  computeCertificateId(pem: string): string | undefined;
+}
+
+/** Replaces the libraries' errors, which may quote their input. */
+export function createSigner(accountKey: string): Signer {
+  let sign: Signer['signRequest'] | undefined;
+  return {
+    async signRequest(header, payload) {
+      try {
+        sign ??= createRequestSigner(accountKey);
+        return await sign(header, payload);
+      } catch {
+        throw new AcmeError('rejected', 'the account key is not a P-256 private key');
+      }
+    },
+    createCsr: (host, key) =>
+      createCsr(host, key).catch(() => {
+        throw new AcmeError('rejected', `the key for ${host} is not a P-256 private key`);
+      }),
+    computeCertificateId,
+  };
+}

@@ -1,0 +1,44 @@
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
+import { buildTrustOptions } from '../host/trust-anchors.ts';
+import { readBody } from './read-body.ts';
+
+/** The largest responses are certificate chains, which take a few KiB. */
+export const RESPONSE_BYTES_MAX = 256 * 1_024;
+
+export interface HttpRequest {
+  readonly method: 'GET' | 'HEAD' | 'POST';
+  readonly url: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | undefined;
+  readonly signal: AbortSignal;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  /** By lowercase name. */
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  readonly body: string;
+}
+
+/** Sends one request, and follows no redirect. Rejects if there is no complete response. */
+export type Transport = (request: HttpRequest) => Promise<HttpResponse>;
+
+/** `ca` replaces the default trust anchors. */
+export function createHttpsTransport(ca: string | undefined): Transport {
+  const trust = ca === undefined ? {} : buildTrustOptions(ca);
+  return async ({ method, url, headers, body, signal }) => {
+    // Connections are not reused: if the CA closed one just then, there would be no telling whether an order was created.
+    const options = { method, headers, signal, agent: false, rejectUnauthorized: true, ...trust };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(url, options, resolve).on('error', reject).end(body);
+    });
+    const text = await readBody(response, RESPONSE_BYTES_MAX);
+    if (text === undefined) throw new Error(`the response exceeds ${RESPONSE_BYTES_MAX / 1_024} KiB`);
+    return {
+      status: response.statusCode!,
+      headers: Object.fromEntries(Object.entries(response.headers).map(([name, value]) => [name, String(value)])),
+      body: text,
+    };
+  };
+}
