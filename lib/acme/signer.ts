@@ -1,3 +1,4 @@
+import { createPublicKey } from 'node:crypto';
 import { AcmeError } from './authority.ts';
 import { computeCertificateId } from './certificate-id.ts';
 import { createCsr } from './csr.ts';
@@ -24,10 +25,16 @@ export function createSigner(accountKey: string): Signer {
         throw new AcmeError('rejected', 'the account key is not a P-256 private key');
       }
     },
-    createCsr: (host, key) =>
-      createCsr(host, key).catch(() => {
+    async createCsr(host, key) {
+      const csr = await createCsr(host, key).catch(() => {
         throw new AcmeError('rejected', `the key for ${host} is not a P-256 private key`);
-      }),
+      });
+      // RFC 8555, section 11.1, requires clients to check this.
+      if (createPublicKey(key).equals(createPublicKey(accountKey))) {
+        throw new AcmeError('rejected', `the key for ${host} must differ from the account key`);
+      }
+      return csr;
+    },
     computeCertificateId,
   };
 }
