@@ -7,7 +7,9 @@ import { Client } from '../../client/etcd/client.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { omitToken, takeEnvironment } from '../../lib/flags/token-variable.ts';
+import { readTlsFiles } from '../../lib/host/credential-files.ts';
 import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
+import { checkPem } from '../../lib/host/pem.ts';
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { SecretKeyFile } from '../keys/secret-key-file.ts';
@@ -116,12 +118,14 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
  */
 async function openSession(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
   const log = openLog(settings, io);
+  const keyFile = await readKeyFile(settings, log);
+  checkAcmeCaFile(settings);
   const deps = {
+    keyFile,
     environment: omitToken(io.environment ?? process.env),
     client: io.client,
     resolveSrv: io.resolveSrv ?? resolveSrv,
   };
-  const keyFile = await readKeyFile(settings, log);
   const opened = await retryUntilAvailable(() => openBackends(settings, deps, log), limitMs, signal, log);
   for (const warning of settings.warnings) log.warn({}, warning);
   return { settings, backends: opened, keyFile, log };
@@ -136,6 +140,14 @@ async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<Se
   return SecretKeyFile.read(secretKeyFile, log).catch((error: unknown) => {
     throw new UsageError(toErrorMessage(error));
   });
+}
+
+function checkAcmeCaFile({ https }: Settings): void {
+  try {
+    if (https.acme?.caFile !== undefined) checkPem(readTlsFiles({ ca: https.acme.caFile }));
+  } catch (error) {
+    throw new UsageError(`--acme-ca-file: ${toErrorMessage(error)}`);
+  }
 }
 
 /** Runs sessions in sequence. Reloading the settings ends the current session and starts the next. */

@@ -12,6 +12,8 @@ import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
+import type { CertificateStatus } from '../routes/certificates/site-certificates.ts';
+import { addCertificateMetrics } from './certificate-metrics.ts';
 import { parseListenFlag } from './settings.ts';
 
 /** The response of `/status`, which `roster confd status` prints. */
@@ -37,6 +39,7 @@ export interface MonitoredRenderer {
   readonly trouble?: string | undefined;
   readonly freshness?: Freshness | undefined;
   readonly retainedKeys?: number;
+  readonly certificates?: CertificateStatus | undefined;
   readonly holds?: readonly HoldStatus[] | undefined;
   readonly definitionErrors: readonly { file: string; message: string }[];
 }
@@ -143,6 +146,7 @@ export class Monitor {
         this.set(countResources(({ rolloutBlocked }) => rolloutBlocked === true));
       },
     });
+    addCertificateMetrics(this.registry, () => this.#renderer?.certificates);
     const revision = () => this.#buildReport().revision;
     new Gauge({
       ...metricOptions('revision', 'Latest store revision reflected in a rendered file.'),

@@ -27,6 +27,7 @@ import { RedisBackend } from '../keys/backends/redis.ts';
 import type { KeySource, KeySourceFactory } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
 import { openReleasedKeys } from '../keys/released-mirror.ts';
+import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import type { ServiceOrigin } from '../services/service-catalog.ts';
 import type { BackendKind, Settings } from './settings.ts';
 
@@ -39,6 +40,7 @@ export interface BackendDeps {
   environment: NodeJS.ProcessEnv;
   /** Overrides the client created from the configured endpoints. The caller must close it. */
   client?: EtcdClient | undefined;
+  keyFile?: SecretKeyFile | undefined;
   resolveSrv(name: string): Promise<{ name: string; port: number; priority: number; weight: number }[]>;
 }
 
@@ -284,9 +286,11 @@ export async function openBackends(
   for (const kind of backends) opened.push(await open(kind));
   const merged: KeySourceFactory = (log, watch) =>
     new MergedKeySource(opened.map((source): KeySource => source(log, watch)));
-  const { routePolicy: policy, stateDir, certificateDir, noop, stdout, onetime } = settings;
+  const { routePolicy: policy, stateDir, certificateDir, https, noop, stdout, onetime } = settings;
   const probePort = onetime || noop ? undefined : settings.routeProbePort;
-  const routing = { policy, stateDir, certificateDir, probePort, isPreview: noop || stdout };
+  const sharing = store && deps.keyFile && { client: store, keyFile: deps.keyFile, node: settings.nodeName };
+  const mode = { isPreview: noop || stdout, isOneTime: onetime };
+  const routing = { policy, stateDir, certificateDir, https, sharing, probePort, ...mode };
   const services = store && {
     client: store,
     hold: buildHoldOptions(settings, 'services.json'),

@@ -8,6 +8,7 @@ import { JOIN_FILE_HELP } from '../../lib/flags/join-file.ts';
 import type { Flag, FlagTable } from '../../lib/flags/table.ts';
 import { choice, flag, list, literal } from '../../lib/flags/values.ts';
 import { defineProxyFlags, ROUTE_FLAGS } from '../proxies/flags.ts';
+import { HTTPS_FLAGS } from '../proxies/https-flags.ts';
 
 export interface Setting<T> extends Flag<T> {
   /** The lowercase name in confd.toml, if it differs from the flag name. */
@@ -138,6 +139,7 @@ const ROUTE_SETTINGS = withFileKeys({
     'run this proxy and make it serve the routes, instead of reading conf.d; implies --watch and --publish; include files are read only with --confdir',
   ),
   ...ROUTE_FLAGS,
+  ...HTTPS_FLAGS,
 });
 
 const OUTAGE_PROTECTION_SETTINGS = {
@@ -217,7 +219,10 @@ const CREDENTIAL_SETTINGS = {
   'client-key': { ...string('FILE', 'private key for --client-cert (PEM)'), key: 'client_key' },
   'client-ca-keys': { ...string('FILE', 'CA certificates used to verify the server (PEM)'), key: 'client_cakeys' },
   'client-insecure': { ...toggle('skip verification of the server certificate'), key: 'client_insecure' },
-  'secret-key-file': { ...string('FILE', 'file that contains the decryption keys'), key: 'secret_key_file' },
+  'secret-key-file': {
+    ...string('FILE', 'file with the keys for encrypted values and stored certificates'),
+    key: 'secret_key_file',
+  },
   'basic-auth': { ...toggle('has no effect; setting --username is sufficient'), key: 'basic_auth' },
 };
 

@@ -25,8 +25,10 @@ import { type ListenAddress, parseListenAddress } from '../../lib/http/address.t
 import type { RoutePolicy } from '../../model/routing-report.ts';
 import { normalizePath } from '../keys/scope.ts';
 import { checkProxyFlags, parseRoutePolicy, readProxySettings } from '../proxies/flags.ts';
+import { readHttpsSettings } from '../proxies/https-flags.ts';
 import type { ProxyChoice } from '../proxies/standalone.ts';
 import { parseTemplateFlags, type TemplateFlag } from '../resources/template-flag.ts';
+import type { HttpsSettings } from '../routes/certificates/settings.ts';
 import { omitForeignVariables } from './foreign-variables.ts';
 import { chooseBaseStateDir, chooseStateDir } from './renderer-identity.ts';
 import { readSettingsFile } from './settings-file.ts';
@@ -65,6 +67,7 @@ export interface Settings {
   routePolicy: RoutePolicy;
   routeProbePort: number | undefined;
   certificateDir: string | undefined;
+  https: HttpsSettings;
   prefix: string;
   prefixMode: 'replace' | 'join';
   /** The key sources. If several define the same key, the last one wins. */
@@ -148,7 +151,7 @@ function readProxy({ values, given }: Flags): ProxyChoice | undefined {
   }
   return {
     ...readProxySettings(name, { values, given }),
-    usesHttps: name === 'caddy' || values['certificate-dir'] !== '',
+    usesHttps: name === 'caddy' || values['certificate-dir'] !== '' || readHttpsSettings(values, given).needsStore,
     confDir: given.has('confdir') ? values.confdir : undefined,
   };
 }
@@ -350,6 +353,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     routePolicy: parseRoutePolicy(values, given.get('assign-domain')),
     routeProbePort: given.has('route-probe-port') ? values['route-probe-port'] || undefined : proxy?.httpPort,
     certificateDir: values['certificate-dir'] || undefined,
+    https: readHttpsSettings(values, given),
     prefix: values.prefix,
     prefixMode: values['prefix-mode'],
     backends,

@@ -114,7 +114,7 @@ export const ROUTE_FLAGS = {
     takes: 'PORT',
   },
   'certificate-dir': {
-    ...literal('', 'directory with the PEM certificates and keys that nginx and HAProxy use for HTTPS'),
+    ...literal('', 'directory with the PEM certificates and keys that the proxy uses for HTTPS'),
     takes: 'DIR',
   },
 } as const satisfies FlagTable;
@@ -127,13 +127,7 @@ export function parseRoutePolicy(values: FlagValues<typeof ROUTE_FLAGS>, source 
 }
 
 /** Throws a UsageError if a flag would silently have no effect. */
-export function checkProxyFlags(
-  values: ProxyFlagValues & FlagValues<typeof ROUTE_FLAGS>,
-  given: ReadonlyMap<string, string>,
-): void {
+export function checkProxyFlags(values: ProxyFlagValues, given: ReadonlyMap<string, string>): void {
   const [dependent] = Object.keys(defineProxyFlags('')).flatMap((name) => (name !== 'proxy' && given.get(name)) || []);
   if (values.proxy === '' && dependent !== undefined) throw new UsageError(`${dependent} requires --proxy`);
-  if (values.proxy === 'caddy' && values['certificate-dir'] !== '') {
-    throw new UsageError(`${given.get('certificate-dir')} does not apply to Caddy, which obtains its own certificates`);
-  }
 }

@@ -7,10 +7,13 @@ import { sleep } from '../../lib/host/wait.ts';
 import { REPORTED_ITEMS_MAX, type RoutingReport, type UnservedHost } from '../../model/routing-report.ts';
 import { ProblemLog } from '../routes/problem-log.ts';
 import type { Refusals } from '../routes/refusals.ts';
+import type { RouteCatalog } from '../routes/route-catalog.ts';
 import type { EngineSetting } from '../templates/engine-choice.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
+import { resolveCertificateFolder, writeCertificateFolder } from './caddy/certificate-folder.ts';
 import { findProgram } from './common/build.ts';
+import { describeChallenge } from './common/challenge.ts';
 import type { ProxyOptions } from './common/settings.ts';
 import { INCLUDE_DIR_NAME, TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
 import { listIncludeNames } from './common/sites.ts';
@@ -49,7 +52,7 @@ export interface ProxyTemplateSettings {
   readonly syncOnly: boolean;
   /** Set if the output is printed, so that it cannot refer to other generated files. */
   readonly onOutput?: unknown;
-  readonly catalog?: { readonly routes: { notifyChange(): void } } | undefined;
+  readonly catalog?: { readonly routes: Pick<RouteCatalog, 'notifyChange' | 'https'> } | undefined;
 }
 
 /** A user's template gets the routes with options only if it reads these fields. */
@@ -76,6 +79,7 @@ export class ProxyTemplate {
   #appliesIncludes = true;
   #hasStaleSettings = false;
   #outdatedVersion: string | undefined;
+  #exportedDigest: string | undefined = '';
   /** The hosts of the last render. */
   #hosts: readonly string[] = [];
 
@@ -236,6 +240,16 @@ export class ProxyTemplate {
     });
   }
 
+  #exportCertificates({ standalone }: ProxyOptions): string {
+    const { catalog, noop } = this.#settings;
+    const { summary, copies } = catalog?.routes.https?.store ?? {};
+    if (standalone !== undefined || copies === undefined) return summary?.directory ?? '';
+    const folder = resolveCertificateFolder(this.#target.dest);
+    if (!noop && summary?.digest !== this.#exportedDigest) writeCertificateFolder(folder, copies);
+    this.#exportedDigest = summary?.digest;
+    return summary === undefined ? '' : folder;
+  }
+
   #bind(base: CompiledTemplate, includes: Includes, settings: ProxyOptions): CompiledTemplate {
     const { dest } = this.#target;
     const { noop, onOutput } = this.#settings;
@@ -246,12 +260,22 @@ export class ProxyTemplate {
       ? withoutFaults(PROXIES[settings.name], includes, this.#checker?.judge ?? acceptAll)
       : undefined;
     const sources = { settings, includes, judge, standalone: settings.standalone, saveTable };
+    const https = this.#settings.catalog?.routes.https;
+    https?.setProxy({
+      httpsPort: settings.httpsPort,
+      managesCertificates: settings.name === 'caddy',
+      answersChallenges: !this.#hasOwnTemplate || base.outline().fields.has('Challenge'),
+    });
+    const exportCertificates = (): string => this.#exportCertificates(settings);
     const template: CompiledTemplate = {
       ...base,
       render: (keys, inputs) => {
         const { routes } = inputs;
         this.#hosts = routes?.sites().map(({ host }) => host) ?? [];
-        const { data, refusals } = routes ? buildTemplateData({ ...sources, routes }) : {};
+        const challenge = https?.challenge && describeChallenge(https.challenge);
+        const { data, refusals } = routes
+          ? buildTemplateData({ ...sources, routes, challenge, exportCertificates })
+          : {};
         // An earlier version is rendered too, as the fallback.
         if (template === this.#loaded?.template) this.#refusals = judge && refusals;
         return base.render(keys, { ...inputs, proxy: data });

@@ -2,6 +2,7 @@
 import type { RouteSource } from '../../lib/go-template/routes.ts';
 import type { TemplateData } from '../../lib/go-template/template-data.ts';
 import type { Refusals } from '../routes/refusals.ts';
+import type { ChallengeData } from './common/challenge.ts';
 import { groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
@@ -24,6 +25,9 @@ export interface DataSources {
   readonly standalone: Pick<Standalone, 'runDir' | 'dataDir'> | undefined;
   /** Returns the path of a file with the text. Undefined if the configuration has to be self-contained. */
   readonly saveTable: ((text: string, extension: string) => string) | undefined;
+  readonly challenge?: ChallengeData | undefined;
+  /** Returns the directory from which Caddy loads the certificates, or '' if there are none. */
+  readonly exportCertificates?: () => string;
 }
 
 export function buildTemplateData(sources: DataSources): { data: TemplateData; refusals: Refusals } {
@@ -41,7 +45,11 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
     globalInclude: global,
+    challenge: sources.challenge ?? false,
     sites,
+    get certificateFolder() {
+      return sources.exportCertificates?.() ?? '';
+    },
     get hasGuards() {
       return sites.some(({ guards }) => guards.length > 0);
     },

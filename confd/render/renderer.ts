@@ -36,6 +36,7 @@ import {
 import { findRolloutBypassingEdit } from '../resources/paced-edits.ts';
 import type { TemplateFlag } from '../resources/template-flag.ts';
 import type { Resource, TemplateResource } from '../resources/template-resource.ts';
+import type { CertificateStatus } from '../routes/certificates/site-certificates.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { toDependencyKey } from '../services/service-reader.ts';
 import { StagedFileCleaner } from '../targets/stale-stages.ts';
@@ -335,6 +336,10 @@ export class Renderer {
   /** Number of keys that templates still see even though the store has lost them. */
   get retainedKeys(): number {
     return this.#mirror?.retainedKeys ?? 0;
+  }
+
+  get certificates(): CertificateStatus | undefined {
+    return this.#catalog?.routes.https?.status;
   }
 
   get holds(): KeySource['holds'] {

@@ -11,27 +11,24 @@ import {
   type RouteProblem,
   type ServiceClaims,
 } from '../../model/routes/claims.ts';
-import { DEFAULT_POLICY } from '../../model/routes/policy.ts';
+import { DEFAULT_POLICY, isInDomains } from '../../model/routes/policy.ts';
 import { formatRoute, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
 import { arrangeSites } from '../../model/routes/sites.ts';
 import { buildRouteTable, type RouteTable } from '../../model/routes/table.ts';
 import { REPORTED_ITEMS_MAX, type RoutePolicy, type RoutingReport } from '../../model/routing-report.ts';
-import { CertificateStore } from './certificates/certificate-store.ts';
+import { type HttpsOptions, SiteCertificates } from './certificates/site-certificates.ts';
 import { ProblemLog } from './problem-log.ts';
 import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';
 import { toSiteView } from './site-view.ts';
 
-export interface RouteOptions {
+export interface RouteOptions extends HttpsOptions {
   readonly policy?: RoutePolicy;
   /** Holds the remembered routes and the validated certificates. */
   readonly stateDir?: string;
-  readonly certificateDir?: string | undefined;
   /** The port on which the proxy is asked whether it serves the routes. */
   readonly probePort?: number | undefined;
-  /** Set if nothing may be written. */
-  readonly isPreview?: boolean;
 }
 
 /** The part of the service catalog that routes need. */
@@ -58,10 +55,11 @@ export interface ServedRoutes {
 }
 
 export class RouteCatalog {
+  /** Undefined without a state directory. */
+  readonly https: SiteCertificates | undefined;
   readonly #source: InstanceSource;
   readonly #policy: RoutePolicy;
   readonly #memory: RouteMemory;
-  readonly #certificates: CertificateStore | undefined;
   readonly #probe: RouteProbe | undefined;
   /** Renders every template that uses routes again. */
   readonly notifyChange: () => void;
@@ -74,21 +72,26 @@ export class RouteCatalog {
   #loading: Promise<void> | undefined;
 
   constructor(source: InstanceSource, options: RouteOptions, log: Logger, { onChange, onProbe }: RouteListener) {
-    const { policy = DEFAULT_POLICY, stateDir, certificateDir, probePort, isPreview = false } = options;
+    const { policy = DEFAULT_POLICY, stateDir, probePort, isPreview = false } = options;
     this.#source = source;
     this.#policy = policy;
     this.notifyChange = onChange;
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
-    this.#probe = probePort === undefined ? undefined : new RouteProbe(probePort, log, onProbe);
-    if (stateDir === undefined || certificateDir === undefined) return;
-    const paths = { source: certificateDir, copies: join(stateDir, 'certificates') };
-    this.#certificates = new CertificateStore(paths, { isPreview, log, onChange });
+    const onRouteProbe = (): void => {
+      onProbe();
+      this.https?.requestReview();
+    };
+    const probe = probePort === undefined ? undefined : new RouteProbe(probePort, log, onRouteProbe);
+    this.#probe = probe;
+    const isServed = probe && ((host: string) => probe.getState(host).isServed);
+    if (stateDir !== undefined)
+      this.https = new SiteCertificates(stateDir, options, log, { onChange, onReport: onProbe, isServed });
   }
 
   get report(): RoutingReport {
-    const certificateProblems = this.#certificates?.problems.slice(0, REPORTED_ITEMS_MAX) ?? [];
-    return { policy: this.#policy, ...this.#summary, unserved: this.#probe?.unserved, certificateProblems };
+    const certificates = this.https?.report ?? { certificateProblems: [] };
+    return { policy: this.#policy, ...this.#summary, unserved: this.#probe?.unserved, ...certificates };
   }
 
   /** What a template that does not apply options refuses. */
@@ -97,11 +100,11 @@ export class RouteCatalog {
   }
 
   get certificates(): CertificateSet | undefined {
-    return this.#certificates?.summary;
+    return this.https?.store.summary;
   }
 
   get certificateChoices(): ReadonlyMap<string, string> | undefined {
-    return this.#certificates?.choices;
+    return this.https?.store.choices;
   }
 
   /** Returns false if {@link load} has to run first. */
@@ -112,7 +115,7 @@ export class RouteCatalog {
 
   async load(): Promise<void> {
     if (this.#status === 'unused') return;
-    this.#loading ??= Promise.all([this.#memory.load(), this.#certificates?.start()]).then(() => {
+    this.#loading ??= Promise.all([this.#memory.load(), this.https?.start()]).then(() => {
       this.#status = 'loaded';
     });
     await this.#loading;
@@ -128,14 +131,19 @@ export class RouteCatalog {
     this.#memory.update(full.routes);
     const table = includeHeld ? full : this.#buildTable(names.map((name) => this.#collect(name, [])));
     this.#summary = summarize(table);
-    const { sites, problems } = arrangeSites(table, this.#policy, this.#certificates?.names);
+    const { sites, problems } = arrangeSites(table, this.#policy, [...(this.certificateChoices?.keys() ?? [])]);
     this.#problemLog.update([...full.problems, ...problems]);
     const services = new Map(names.filter((name) => isRouted(this.#getClaims(name))).map(withoutHeld));
     for (const { service, usable } of table.routes)
       for (const { id, held } of usable) if (held) services.get(service)!.push(id);
-    const views = sites.map((site) => toSiteView(site, (host) => this.#certificates?.find(host)));
+    const { domains = [], thumbprint = '' } = this.https?.challenge ?? {};
+    const findCertificate = (host: string): string | undefined => this.https?.store.find(host);
+    const views = sites.map((site) =>
+      toSiteView(site, findCertificate, isInDomains(site.host, domains) ? thumbprint : ''),
+    );
     const declared = views.filter(({ routes }) => routes.some(({ inherited }) => !inherited));
     this.#probe?.update(new Map(declared.map(({ host, digest, routesDigest }) => [host, [digest, routesDigest]])));
+    this.https?.setRoutes(full.routes);
     const plain = refuseOptions(views);
     this.#refusals = plain.refusals;
     return { sites: plain.sites, sitesWithOptions: views, services };
@@ -143,7 +151,7 @@ export class RouteCatalog {
 
   async close(): Promise<void> {
     await this.#loading;
-    await Promise.all([this.#memory.close(), this.#certificates?.close(), this.#probe?.close()]);
+    await Promise.all([this.#memory.close(), this.https?.close(), this.#probe?.close()]);
   }
 
   #buildTable(claims: readonly ServiceClaims[]): RouteTable {

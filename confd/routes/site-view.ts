@@ -9,7 +9,7 @@ import { formatUpstreamName, listServers, repeatByWeight } from '../../model/rou
 /** Claims are reused until their service changes. */
 const routeViews = new WeakMap<Claim, SiteRoute>();
 /** Keyed by the site's first own claim, which determines its host. */
-const siteViews = new WeakMap<Claim, { readonly site: Site; readonly view: RoutedSite }>();
+const siteViews = new WeakMap<Claim, { readonly site: Site; readonly thumbprint: string; readonly view: RoutedSite }>();
 
 /** A character class needs no backslash, which each proxy would quote differently. */
 export const escapeDots = (text: string): string => text.replaceAll('.', '[.]');
@@ -42,14 +42,20 @@ function toRouteView(claim: Claim): SiteRoute {
   return view;
 }
 
-export function toSiteView(site: Site, findCertificate: (host: string) => string | undefined): RoutedSite {
+/** The digests include `thumbprint`, so that the probe also confirms the answer to the host's challenges. */
+export function toSiteView(
+  site: Site,
+  findCertificate: (host: string) => string | undefined,
+  thumbprint = '',
+): RoutedSite {
   const host = site.kind === 'subdomains' ? '' : site.host;
   const certificate = findCertificate(host) ?? '';
   const [first] = site.own;
   const cached = first && siteViews.get(first);
-  if (cached?.view.certificate === certificate && hasSameClaims(cached.site, site)) return cached.view;
-  const view = buildSiteView(site, host, certificate);
-  if (first !== undefined) siteViews.set(first, { site, view });
+  if (cached?.view.certificate === certificate && cached.thumbprint === thumbprint && hasSameClaims(cached.site, site))
+    return cached.view;
+  const view = buildSiteView(site, host, certificate, thumbprint);
+  if (first !== undefined) siteViews.set(first, { site, thumbprint, view });
   return view;
 }
 
@@ -59,13 +65,13 @@ function hasSameClaims(a: Site, b: Site): boolean {
   );
 }
 
-function buildSiteView(site: Site, host: string, certificate: string): RoutedSite {
+function buildSiteView(site: Site, host: string, certificate: string, thumbprint: string): RoutedSite {
   const routes = [
     ...site.own.map(toRouteView),
     ...site.inherited.map((claim) => ({ ...toRouteView(claim), inherited: true })),
   ];
   const routesDigest = hash([
-    host,
+    host + thumbprint,
     routes.map(({ upstream, strip, options }) => [upstream, strip, ...(options ? [options] : [])]),
   ]);
   return {

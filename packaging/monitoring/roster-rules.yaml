@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "Files on {{ $labels.instance }} were updated, but the service has not reloaded them (count: {{ $value }})"
           description: The reload is still running or is delayed, for example by min_reload_interval. Run `roster confd status --listen {{ $labels.instance }}` to see the files.
+      - alert: RosterCertificateProblem
+        expr: roster_confd_certificate_problems > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "Certificates on {{ $labels.instance }} are missing, expiring or not served (count: {{ $value }})"
+          description: Clients cannot use HTTPS for some hosts, or soon will not. Run `rosterctl failing` for the cause, and `rosterctl certificate list` for all hosts.
       - alert: RosterRolloutHalted
         expr: max by (job) (roster_rollouts_halted or roster_confd_rollouts_halted) > 0
         for: 1m

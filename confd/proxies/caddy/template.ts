@@ -1,6 +1,7 @@
 /** The built-in template for Caddy, which is its whole Caddyfile. */
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
+import { ACME_PATTERN, TOKEN_PATTERN } from '../common/challenge.ts';
 import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
@@ -20,8 +21,35 @@ import {
  */
 const READ_SMALL_BODY = '{{if .Servers}}\n\t\t\t\tvars @small_body body {http.request.body}{{end}}';
 
-/** Whether Caddy is told to obtain a certificate for the site, provided that it has a route of its own. */
-const IS_ELIGIBLE = 'or .Exact (regexMatch "[.](localhost|local|home[.]arpa)$" .Host)';
+/**
+ * Whether Caddy serves the site over HTTPS, provided that it has a route of its own. It obtains a certificate unless one is
+ * loaded.
+ */
+const IS_ELIGIBLE = 'or .Exact (and $ .Certificate) (regexMatch "[.](localhost|local|home[.]arpa)$" .Host)';
+
+/** Caddy ignores a reload that changes no setting, so one of them is the digest of the files. */
+const CERTIFICATES = `
+{{- with .CertificateFolder}}
+	tls {
+		load "{{.}}"
+	}
+	vars certificates {{certificates.Digest}}
+{{- end}}`;
+
+const CHALLENGE = `
+{{- with $challenge := .Challenge}}{{range $at, $_ := .Patterns}}
+		@acme_host{{$at}} {
+			path ${ACME_PATH}*
+			header_regexp Host "(?i)^{{.}}[.]?(:[0-9]*)?$"
+		}
+		route @acme_host{{$at}} {
+{{- with $challenge.Thumbprint}}
+			@token path_regexp token ^${ACME_PATTERN}(${TOKEN_PATTERN})$
+			respond @token "{re.token.1}.{{.}}" 200
+{{- end}}
+			respond "Not Found" 404
+		}
+{{- end}}{{end}}`;
 
 /** Caddy applies only one `servers` block to each port, so the trusted proxies are added to the user's blocks too. */
 function formatGlobalOptions({ build, trustedProxies }: TemplateOptions): string {
@@ -115,7 +143,7 @@ later would rely on it for the hosts under it.
 http://
 {{- range routes}}{{$host := .Host}}{{if ${IS_ELIGIBLE}}}
 {{- range .Routes}}{{if not .Inherited}},
-https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlog' : ''}
+https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlog' : ''}${CERTIFICATES}
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@bad_host not header_regexp Host (?i)${VALID_HOST}
 	@loop header_regexp Cdn-Loop ${LOOP}
@@ -134,7 +162,7 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlo
 	route {${hasAccessLog ? `\n\t\t${skipProbes}` : ''}${logsFields ? '\n\t\tlog_append route {http.vars.route}\n\t\tlog_append instance {http.reverse_proxy.upstream.hostport}' : ''}
 		respond @dot_segment "Bad Request" 400
 		respond @bad_host "Bad Request" 400
-		respond @loop "Loop Detected" 508
+		respond @loop "Loop Detected" 508${CHALLENGE}
 {{- /* The connection would become a tunnel past the routes. */}}
 		request_header @h2c -Upgrade
 		request_header -*_*

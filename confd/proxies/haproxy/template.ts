@@ -1,6 +1,7 @@
 /** The built-in template for HAProxy, which is its whole configuration. */
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
+import { ACME_PATTERN, TOKEN_PATTERN } from '../common/challenge.ts';
 import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
@@ -59,6 +60,15 @@ function formatRedirect({ redirectsToHttps, httpPort, httpsPort }: TemplateOptio
   ${redirect(formatHttpsPort(httpsPort))} { req.fhdr(host) -m end :${httpPort} }
   ${redirect('')}`;
 }
+
+const CHALLENGE = `
+{{- with .Challenge}}{{range .Patterns}}
+  acl acme_host var(txn.host) -m reg '^{{.}}$'
+{{- end}}{{with .Thumbprint}}
+  http-request return status 200 content-type text/plain lf-string '%[path,field(4,/)].{{.}}' if { path -m reg '^${ACME_PATTERN}${TOKEN_PATTERN}$' } acme_host
+{{- end}}
+  http-request return status 404 if { path_beg ${ACME_PATH} } acme_host
+{{- end}}`;
 
 /** See common/guards.ts, and lookup-files.ts for the entries in the map. */
 const GUARDS = String.raw`
@@ -163,7 +173,7 @@ frontend routes
   http-request set-var(txn.path) path,url_dec,regsub(/+,/,g),concat(/)
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
-  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }${formatRedirect(options)}${GUARDS}
+  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }${CHALLENGE}${formatRedirect(options)}${GUARDS}
   http-request del-header _ -m sub
 {{- /* The connection would become a tunnel past the routes. */}}
   http-request del-header Upgrade if { req.hdr(upgrade) -m beg -i h2 }

@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
+import { ACME_PATTERN, TOKEN_PATTERN } from '../common/challenge.ts';
 import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
@@ -147,6 +148,13 @@ ${formatMainStart(options)}
   if ($host !~ "${VALID_HOST}") { return 400; }
   if ($http_host !~* "${VALID_HOST}") { return 400; }
   if ($request_uri ~* "^[^?]*${DOT_SEGMENT}(/|%2f|[?#]|$)") { return 400; }
+{{- with $challenge := .Challenge}}
+  set $roster_key "$host $uri";
+{{- range .Patterns}}{{if $challenge.Thumbprint}}
+  if ($roster_key ~ "^{{.}} ${ACME_PATTERN}(?<roster_token>${TOKEN_PATTERN})\\z") { return 200 "$roster_token.{{$challenge.Thumbprint}}"; }
+{{- end}}
+  if ($roster_key ~ "^{{.}} ${ACME_PATTERN}") { return 404; }
+{{- end}}{{end}}
 {{- end}}
 
 {{- $buffered := "${formatBuffering('@retry')}"}}

@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { CertificateStore } from '../../../../confd/routes/certificates/certificate-store.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
 import { hasOpenssl, TestCa } from '../../../server/transport/tls/certificate-authority.ts';
 
 describe.skipIf(!hasOpenssl)('the certificate store', () => {
@@ -28,9 +27,9 @@ describe.skipIf(!hasOpenssl)('the certificate store', () => {
       mkdirSync(dirname(join(paths.source, name)), { recursive: true });
       writeFileSync(join(paths.source, name), text);
     }
-    const store = new CertificateStore(paths, { isPreview: false, log: silentLogger, onChange: () => {} });
-    await store.start();
-    await store.close();
+    const store = new CertificateStore(paths, false);
+    await store.load();
+    await store.update();
     return store;
   }
 
@@ -67,7 +66,7 @@ describe.skipIf(!hasOpenssl)('the certificate store', () => {
       'c.test_ecc/c.test.key': c.key,
       'c.test_ecc/c.test.csr': '',
     });
-    expect([store.problems, store.names.sort()]).toEqual([[], ['a.test', 'b.test', 'c.test']]);
+    expect([store.problems, [...store.choices.keys()].sort()]).toEqual([[], ['a.test', 'b.test', 'c.test']]);
     expect(readFileSync(store.find('c.test')!, 'utf8')).toContain(ca.cert.trim());
   });
 

@@ -1,0 +1,77 @@
+/** Judges the certificate of each routed host, for the renderer's report. */
+import {
+  CERTIFICATE_STATES,
+  type CertificateEntry,
+  type CertificateSource,
+  type CertificateState,
+} from '../../../model/certificates/report.ts';
+import { DAY_MS, findOverdueTime, type Validity } from '../../../model/certificates/validity.ts';
+import { compareCodeUnits } from '../../../model/grouping.ts';
+import type { ProbeState } from '../host-probe.ts';
+import type { Obstacle } from '../issuer/issuer.ts';
+
+/** With more failing hosts, their retry times would rewrite the report all the time. */
+const RETRY_TIMES_MAX = 20;
+
+export interface HostFacts {
+  /** The host, or the wildcard whose certificate it uses. */
+  readonly name: string;
+  readonly certificate: (Validity & { readonly source: CertificateSource }) | undefined;
+  /** Undefined if the handshake is not probed. */
+  readonly probe: ProbeState | undefined;
+  readonly isMuted: boolean;
+  /** For a host without a certificate: who is meant to provide one. */
+  readonly provider: 'acme' | 'caddy' | undefined;
+  /** Why the host has no certificate, or no new one. Undefined while that is only a matter of time. */
+  readonly obstacle: Obstacle | undefined;
+}
+
+/** Returns undefined if there is nothing to report. */
+export function judgeHost(facts: HostFacts, nowMs: number): CertificateEntry | undefined {
+  const { name, certificate, probe, provider, obstacle, isMuted } = facts;
+  const cause = { detail: obstacle?.reason, retryAtMs: obstacle?.retryAtMs };
+  if (certificate === undefined) {
+    if (obstacle !== undefined) return isMuted ? undefined : { name, state: 'missing', source: provider, ...cause };
+    return { name, state: provider === 'caddy' && probe === undefined ? 'unconfirmed' : 'pending', source: provider };
+  }
+  const { source, validFromMs, validToMs: expiresMs } = certificate;
+  const entry = { name, source, expiresMs, ...(probe?.isServed && { isServed: true as const }), ...cause };
+  if (nowMs > expiresMs) return { ...entry, state: 'expired' };
+  if (probe?.reason !== undefined) return { ...entry, state: 'unserved', detail: probe.reason };
+  if (isExpiring(certificate, nowMs) && !isMuted) return { ...entry, state: 'expiring' };
+  if (nowMs < validFromMs) return { ...entry, state: 'pending', detail: 'the certificate is not valid yet' };
+  return { ...entry, state: probe === undefined ? 'unconfirmed' : probe.isServed ? 'valid' : 'pending' };
+}
+
+/** A certificate that a person may have to replace gets at least a day's notice. */
+function isExpiring(certificate: NonNullable<HostFacts['certificate']>, nowMs: number): boolean {
+  const isAutomatic = certificate.source === 'acme' || certificate.source === 'caddy';
+  return nowMs >= findOverdueTime(certificate) || (!isAutomatic && nowMs >= certificate.validToMs - DAY_MS);
+}
+
+const rankState = (state: CertificateState): number => CERTIFICATE_STATES.indexOf(state);
+
+/** Keeps the worst entry for each name, and sorts the worst first. */
+export function mergeEntries(entries: readonly CertificateEntry[]): CertificateEntry[] {
+  const byName = new Map<string, CertificateEntry>();
+  const sorted = entries.toSorted(
+    (a, b) => rankState(a.state) - rankState(b.state) || compareCodeUnits(a.name, b.name),
+  );
+  for (const entry of sorted) if (!byName.has(entry.name)) byName.set(entry.name, entry);
+  const merged = [...byName.values()];
+  const hasFewRetries = merged.filter(({ retryAtMs }) => retryAtMs !== undefined).length <= RETRY_TIMES_MAX;
+  return hasFewRetries ? merged : merged.map((entry) => ({ ...entry, retryAtMs: undefined }));
+}
+
+/** Returns one sentence, or undefined if the entry has no problem. */
+export function describeProblem({ name, state, expiresMs = 0, detail }: CertificateEntry): string | undefined {
+  const expiry = new Date(expiresMs).toISOString().replace(/\.\d+/, '');
+  const sentences: Partial<Record<CertificateState, string>> = {
+    expired: `the certificate for ${name} has expired`,
+    missing: `${name} has no certificate`,
+    unserved: `the certificate for ${name} is not served`,
+    expiring: `the certificate for ${name} expires soon, at ${expiry}`,
+  };
+  const sentence = sentences[state];
+  return sentence && (detail === undefined ? sentence : `${sentence}: ${detail}`);
+}

@@ -1,0 +1,50 @@
+/** What the issuer asks its driver to do, and what it learns in return. */
+import type { AcmeError, Order, RenewalWindow } from '../../../lib/acme/authority.ts';
+import type { Certificate } from '../../../lib/certificates/certificate.ts';
+import type { Change } from '../certificates/replica.ts';
+
+/** What the issuer knows about an open order, beyond its record. A new issuer starts without it, and polls. */
+export type Progress =
+  /** The tokens are spent, so this issuer may create the order. */
+  | { readonly kind: 'reserved' }
+  | { readonly kind: 'polled'; readonly order: Order }
+  | { readonly kind: 'issued'; readonly certificate: Certificate }
+  | { readonly kind: 'failed'; readonly reason: string; readonly retryAfterMs?: number | undefined };
+
+/** A step of the order `orderId`. */
+export type OrderCall = { readonly host: string; readonly orderId: string } & (
+  | { readonly kind: 'create'; readonly replaces: string | undefined }
+  | { readonly kind: 'poll'; readonly url: string }
+  | { readonly kind: 'validate'; readonly order: Order }
+  | { readonly kind: 'finalize'; readonly order: Order; readonly key: string }
+  | { readonly kind: 'download'; readonly url: string; readonly key: string }
+);
+
+export interface Save {
+  readonly kind: 'save';
+  readonly host: string | undefined;
+  readonly changes: readonly Change[];
+  /** The order for which the changes reserve tokens. */
+  readonly reserves?: string;
+  /** Logged if the changes are committed. */
+  readonly event?: { readonly isFailure: boolean; readonly message: string; readonly fields: object };
+}
+
+export type Action =
+  | OrderCall
+  | Save
+  | { readonly kind: 'connect'; readonly host?: undefined }
+  /** Fetches a test challenge through the public name. */
+  | { readonly kind: 'check'; readonly host: string }
+  /** Asks the CA when to renew the certificate of version `versionId`. */
+  | { readonly kind: 'advise'; readonly host: string; readonly versionId: string; readonly pem: string };
+
+/** Each action sets the fields that apply to it. */
+export interface Result {
+  readonly error?: AcmeError;
+  readonly isCommitted?: boolean;
+  readonly checkFailure?: string | undefined;
+  readonly window?: RenewalWindow | undefined;
+  readonly progress?: Progress;
+  readonly retryAfterMs?: number | undefined;
+}

@@ -1,0 +1,102 @@
+/** Performs the issuer's actions for as long as this renderer is elected. */
+import { AcmeError, type Authority, type Order } from '../../../lib/acme/authority.ts';
+import type { Certificate } from '../../../lib/certificates/certificate.ts';
+import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
+import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import type { Change } from '../certificates/replica.ts';
+import type { Action, Result, Save } from './actions.ts';
+import type { Issuer, IssuerView } from './issuer.ts';
+
+/** Timers stand still while a host is suspended. */
+const IDLE_MS_MAX = 600_000;
+/** Lets results that arrive together share a round. */
+const ROUND_DELAY_MS = 10;
+
+export interface DriverDeps extends Omit<IssuerView, 'nowMs' | 'hosts'> {
+  readonly authority: Authority;
+  readonly log: Logger;
+  readHosts(): IssuerView['hosts'];
+  /** Never rejects. Resolves once the replica reflects the outcome. */
+  commit(changes: readonly Change[]): Promise<boolean>;
+  /** Never rejects. Resolves with the reason if a test challenge fails. */
+  check(host: string): Promise<string | undefined>;
+  /** `text` is a chain and its key. Throws if they are unusable. */
+  parseCertificate(text: string): Certificate;
+}
+
+export class IssuerDriver {
+  readonly issuer: Issuer;
+  readonly #deps: DriverDeps;
+  readonly #task = new ScheduledTask(() => this.#runRound(), { unref: true });
+
+  constructor(issuer: Issuer, deps: DriverDeps) {
+    this.issuer = issuer;
+    this.#deps = deps;
+  }
+
+  get nowMs(): number {
+    return Math.floor(this.#deps.authority.nowMs());
+  }
+
+  /** Call this at the start, and whenever the hosts or the replica change. */
+  wake(): void {
+    this.#task.runIn(ROUND_DELAY_MS);
+  }
+
+  /** Actions in progress have no further effect. */
+  close(): Promise<void> {
+    return this.#task.close();
+  }
+
+  #runRound(): void {
+    const { nowMs } = this;
+    const listUnready = (host: string): readonly string[] => this.#deps.listUnready(host);
+    const { actions, wakeAtMs } = this.issuer.decide({ nowMs, hosts: this.#deps.readHosts(), listUnready });
+    for (const action of actions) void this.#run(action);
+    this.#task.runIn(Math.min(Math.max(wakeAtMs - nowMs, ROUND_DELAY_MS), IDLE_MS_MAX));
+  }
+
+  async #run(action: Action): Promise<void> {
+    const result = await this.#perform(action).catch((error: unknown) => ({
+      error: error instanceof AcmeError ? error : new AcmeError('rejected', toErrorMessage(error)),
+    }));
+    this.issuer.record(action, result, this.nowMs);
+    this.wake();
+  }
+
+  async #perform(action: Action): Promise<Result> {
+    const { authority } = this.#deps;
+    switch (action.kind) {
+      case 'save':
+        return this.#save(action);
+      case 'check':
+        return { checkFailure: await this.#deps.check(action.host) };
+      case 'connect':
+        await authority.connect();
+        return {};
+      case 'advise':
+        return { window: await authority.readRenewalWindow(action.pem) };
+      case 'create':
+        return toResult(await authority.createOrder(action.host, action.replaces));
+      case 'poll':
+        return toResult(await authority.readOrder(action.url));
+      case 'validate':
+        return authority.requestValidation(action.order);
+      case 'finalize':
+        return toResult(await authority.finalizeOrder(action.order, action.host, action.key));
+      case 'download': {
+        const chain = await authority.downloadCertificate(action.url);
+        return { progress: { kind: 'issued', certificate: this.#deps.parseCertificate(`${action.key}\n${chain}`) } };
+      }
+    }
+  }
+
+  async #save({ changes, event }: Save): Promise<Result> {
+    const isCommitted = await this.#deps.commit(changes);
+    if (isCommitted && event !== undefined)
+      this.#deps.log[event.isFailure ? 'warn' : 'info'](event.fields, event.message);
+    return { isCommitted };
+  }
+}
+
+const toResult = (order: Order): Result => ({ progress: { kind: 'polled', order }, retryAfterMs: order.retryAfterMs });

@@ -1,0 +1,110 @@
+import { describe, expect, it } from 'vitest';
+import { CERTIFICATES_PREFIX } from '../../../model/certificates/record-keys.ts';
+import { findPeer } from '../../support/peers.ts';
+import type { Balancer } from './balancer.ts';
+import { selectBuilds } from './builds.ts';
+import { handshake, HttpsRig, readCertificateReport, readStates, until } from './https-rig.ts';
+
+const pebble = findPeer('pebble');
+const CHALLENGE = '/.well-known/acme-challenge/';
+const DENY_ALL = { nginx: 'return 403;', haproxy: 'http-request deny', caddy: 'respond 403' };
+
+async function findIssuer({ balancers }: HttpsRig): Promise<[issuer: Balancer, other: Balancer]> {
+  return until(async () => {
+    const reports = await Promise.all(balancers.map(readCertificateReport));
+    const issuers = balancers.filter((_, at) => reports[at]?.isIssuer);
+    expect(issuers).toHaveLength(1);
+    return [issuers[0]!, balancers.find((each) => each !== issuers[0])!];
+  });
+}
+
+async function expectServed({ balancers, pebble }: HttpsRig, host: string): Promise<string> {
+  return until(async () => {
+    const [first, second] = await Promise.all(balancers.map((each) => handshake(each, host, pebble.root)));
+    expect(first!.serialNumber).toBe(second!.serialNumber);
+    for (const each of balancers) expect((await readStates(each))[host]).toBe('valid acme');
+    return first!.serialNumber;
+  });
+}
+
+describe.skipIf(pebble === undefined).concurrent('automatic certificates', () => {
+  it.for(selectBuilds(['nginx', 'haproxy', 'caddy', 'caddy-newest']))(
+    'are served by both load balancers with %s, whichever one receives the challenge',
+    async ([, build], { skip, onTestFinished }) => {
+      if (build.program === undefined) skip();
+      const rig = new HttpsRig(build);
+      onTestFinished(() => rig.close());
+      await rig.open(pebble, { nonceRejectionPercent: 25 });
+      const [first] = rig.balancers;
+      for (const each of rig.balancers) await each.writeInclude('closed.example.com', DENY_ALL[build.proxy]);
+      await first.register('other/1', ['notexample.com', '*.wild.example.com', `shop.localhost${CHALLENGE}`]);
+      await first.register('closed/1', ['closed.example.com']);
+      const flags = [`--secret-key-file=${rig.keyFile}`, '--https-redirect', ...rig.acmeFlags];
+      await Promise.all(rig.balancers.map((each) => each.start([...flags, `--confdir=${each.confDir}`])));
+      const [issuer, other] = await findIssuer(rig);
+      // Caddy has a certificate of its own for this host at first.
+      await expectServed(rig, 'shop.localhost');
+      await expectServed(rig, 'closed.example.com');
+
+      for (const [name, target] of Object.entries({ a: issuer, b: other })) {
+        rig.target = target;
+        await first.register(`${name}/1`, [`${name}.example.com`]);
+        await expectServed(rig, `${name}.example.com`);
+        expect(await other.ask(`${name}.example.com`, '/', { ca: rig.pebble.root })).toBe(name);
+      }
+      expect(rig.pebble.countOrders()).toBe(4);
+
+      // No route can answer a challenge in the domains, and the other hosts keep the path.
+      for (const host of ['x.wild.example.com', 'A.Example.com.', 'unrouted.example.com', 'shop.localhost'])
+        for (const token of ['', '%3Cb%3E', 'a/b', 'a.b'])
+          expect(await other.ask(host, CHALLENGE + token), `${host} ${token}`).toBe(404);
+      expect(await other.ask('notexample.com', `${CHALLENGE}token`)).toBe('other');
+      expect(await other.ask('a.example.com')).toBe(308);
+      await until(async () =>
+        expect(await readStates(other)).toMatchObject({
+          'notexample.com': expect.stringMatching(/^missing/),
+          '*.wild.example.com': expect.stringMatching(/^missing/),
+        }),
+      );
+    },
+  );
+
+  const [, haproxy] = selectBuilds(['haproxy']).find(([name]) => name === 'haproxy') ?? [];
+
+  it.skipIf(!haproxy?.program)('survive an emptied store and a killed issuer without a new order', async (context) => {
+    const rig = new HttpsRig(haproxy!);
+    context.onTestFinished(() => rig.close());
+    await rig.open(pebble);
+    const { client } = rig.balancers[0];
+    await rig.balancers[0].register('a/1', ['a.example.com']);
+    await rig.start(rig.acmeFlags);
+    const serial = await expectServed(rig, 'a.example.com');
+
+    await client.delete('/', { prefix: true });
+    await rig.balancers[0].register('a/2', ['a.example.com']);
+    await until(async () => expect(await client.get(`${CERTIFICATES_PREFIX}default/acme/a.example.com`)).toBeDefined());
+    const [issuer, other] = await findIssuer(rig);
+    await issuer.killRenderer();
+    // The proxy of the dead renderer still answers.
+    rig.target = issuer;
+    await other.register('b/1', ['b.example.com']);
+    await until(() => handshake(other, 'b.example.com', rig.pebble.root));
+    await issuer.start([`--secret-key-file=${rig.keyFile}`, ...rig.acmeFlags], true);
+    await expectServed(rig, 'b.example.com');
+    expect(await expectServed(rig, 'a.example.com')).toBe(serial);
+    expect(rig.pebble.countOrders()).toBe(2);
+  });
+
+  it.skipIf(!haproxy?.program)('are renewed, also by a CA that has forgotten its accounts', async (context) => {
+    const rig = new HttpsRig(haproxy!);
+    context.onTestFinished(() => rig.close());
+    await rig.open(pebble, { lifetimeSeconds: 40 });
+    await rig.balancers[0].register('a/1', ['a.example.com']);
+    await rig.start(rig.acmeFlags);
+    const serial = await expectServed(rig, 'a.example.com');
+    await until(async () => expect(await expectServed(rig, 'a.example.com')).not.toBe(serial));
+    // The new certificate must chain to the new root.
+    await rig.pebble.restart();
+    await expectServed(rig, 'a.example.com');
+  });
+});
