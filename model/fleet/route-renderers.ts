@@ -96,17 +96,23 @@ function createPlaceholder(name: string | undefined, doubt: RouteDoubt): RouteRe
   return { name, routing: PERMISSIVE_ROUTING, findDoubt: () => doubt };
 }
 
+/** Returns why the reports of a node may be out of date. */
+export function findRendererDoubt(node: string, status: NodeStatus | undefined): string | undefined {
+  const processes = status?.processes.filter(({ role }) => role === 'renderer') ?? [];
+  if (processes.length > 0 && processes.every(({ state }) => state !== 'alive'))
+    return `the renderer on ${node} is unreachable`;
+  const [stale] = processes.flatMap((process) => (process.state === 'alive' ? process.stale : []));
+  return stale && `the renderer on ${node} is stale (${stale.cause})`;
+}
+
 function findFileDoubt(
   node: string,
   record: PublishedTemplate,
   status: NodeStatus | undefined,
 ): RouteDoubt | undefined {
   const file = `${record.dest ?? record.resource} on ${node}`;
-  const processes = status?.processes.filter(({ role }) => role === 'renderer') ?? [];
-  if (processes.length > 0 && processes.every(({ state }) => state !== 'alive'))
-    return { state: 'unknown', reason: `the renderer on ${node} is unreachable` };
-  const [stale] = processes.flatMap((process) => (process.state === 'alive' ? process.stale : []));
-  if (stale !== undefined) return { state: 'unknown', reason: `the renderer on ${node} is stale (${stale.cause})` };
+  const reason = findRendererDoubt(node, status);
+  if (reason !== undefined) return { state: 'unknown', reason };
   if (record.state === 'failed') return { state: 'failed', reason: `${file}: ${record.error ?? 'failed'}` };
   if (record.state === 'waiting') return { state: 'pending', reason: `${file} is being updated` };
   if (isReloadConfirmed(record) !== false) return undefined;

@@ -1,0 +1,42 @@
+/** The renderers that serve routes, and what is known about their certificates. */
+import { DEFAULT_GROUP } from '../certificates/record-keys.ts';
+import type { CertificateReport } from '../certificates/report.ts';
+import { compareNames, groupBy } from '../grouping.ts';
+import type { NodeStatus } from './node-status.ts';
+import { findRendererDoubt, type ReportedFile } from './route-renderers.ts';
+
+export interface LoadBalancer {
+  readonly node: string;
+  /** The node, with the file if it has several. */
+  readonly name: string;
+  /** Undefined if its report is invalid, so that it may belong to any group. */
+  readonly group: string | undefined;
+  /** Undefined if its report is invalid, or from a version before 0.5.0. */
+  readonly report: CertificateReport | undefined;
+  /** Why `report` is missing or may be out of date. Names the node. */
+  readonly doubt: string | undefined;
+}
+
+/** Sorted by name. */
+export function listLoadBalancers(files: readonly ReportedFile[], nodes: readonly NodeStatus[]): LoadBalancer[] {
+  const statuses = new Map(nodes.map((status) => [status.name, status]));
+  const balancers = [...groupBy(files, ({ node }) => node)].flatMap(([node, own]): LoadBalancer[] => {
+    const records = own.flatMap(({ record }) => (record?.routing === undefined ? [] : record));
+    if (records.length === 0 && own.some(({ record }) => record === undefined))
+      return [{ node, name: node, group: undefined, report: undefined, doubt: `a report from ${node} is invalid` }];
+    return records.map(({ dest, resource, routing }) => {
+      const report = routing?.certificates;
+      const outdated = `the renderer on ${node} does not report certificates; upgrade it to 0.5.0 or later`;
+      return {
+        node,
+        name: records.length === 1 ? node : `${node}:${dest ?? resource}`,
+        group: report?.group ?? DEFAULT_GROUP,
+        report,
+        doubt: report === undefined ? outdated : findRendererDoubt(node, statuses.get(node)),
+      };
+    });
+  });
+  return balancers.sort((a, b) => compareNames(a.name, b.name));
+}
+
+export const mayBelongTo = (balancer: LoadBalancer, group: string): boolean => (balancer.group ?? group) === group;
