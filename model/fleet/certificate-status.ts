@@ -112,7 +112,6 @@ export function buildCertificateStatuses(sources: CertificateSources): Certifica
   return statuses.sort((a, b) => compareCodeUnits(a.group, b.group) || compareCodeUnits(a.name, b.name));
 }
 
-/** Returns at least one finding. */
 function collectFindings(
   name: string,
   members: readonly IndexedBalancer[],
@@ -165,18 +164,18 @@ function mergeFindings(findings: readonly Finding[], total: number): Omit<Certif
   const findEarliest = (field: 'expiresMs' | 'retryAtMs'): number | undefined =>
     findings.flatMap((finding) => finding[field] ?? []).sort((a, b) => a - b)[0];
   const remarkable = sorted.filter(({ state, detail }) => detail !== undefined || !['valid', 'unused'].includes(state));
-  const details = [...groupBy(remarkable, ({ state, detail }) => JSON.stringify([state, detail])).values()].map(
-    (alike): CertificateDetail => {
-      const nodes = alike.flatMap(({ node }) => node ?? []);
-      return { state: alike[0]!.state, text: alike[0]!.detail, nodes: nodes.length === total ? [] : nodes };
-    },
-  );
+  const alike = groupBy(remarkable, ({ state, detail }) => JSON.stringify([state, detail]));
+  const details = [...alike.values()].flatMap((own): CertificateDetail | [] => {
+    const [first] = own;
+    const nodes = own.flatMap(({ node }) => node ?? []);
+    return first ? { state: first.state, text: first.detail, nodes: nodes.length === total ? [] : nodes } : [];
+  });
   return {
     source: sorted.find(({ source }) => source !== undefined)?.source,
     expiresMs: findEarliest('expiresMs'),
     served: findings.filter(({ isServed }) => isServed === true).length,
     total,
-    state: sorted[0]!.state,
+    state: sorted[0]?.state ?? 'unconfirmed',
     details,
     retryAtMs: findEarliest('retryAtMs'),
   };
