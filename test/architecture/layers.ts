@@ -306,6 +306,9 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'server/programs/init': [
     'confd/proxies',
     'confd/resources',
+    'confd/routes/certificates/settings.ts',
+    'client/secrets',
+    'lib/formats',
     'lib/host',
     'server/storage/disk',
     'server/programs/setup',

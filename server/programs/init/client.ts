@@ -61,10 +61,10 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
     : undefined;
   const credentialFiles = !isJoining && values.endpoints.length > 0 ? setConnection(file, values) : [];
   if (role === 'agent') setSources(file, values['no-docker']);
-  const proxyPlan = role === 'renderer' ? await planRouting(file, flags) : undefined;
+  const applyRouting = role === 'renderer' ? await planRouting(file, flags) : undefined;
   if (joinCopy !== undefined) await writePrivateFile(joinCopy.path, joinCopy.text);
   if (isPackaged) grantFileOwnership(service, joinCopy === undefined ? credentialFiles : [joinCopy.path]);
-  const lines = [...(joinCopy === undefined ? [] : [`wrote ${joinCopy.path}`]), ...(proxyPlan?.apply() ?? [])];
+  const lines = [...(joinCopy === undefined ? [] : [`wrote ${joinCopy.path}`]), ...((await applyRouting?.()) ?? [])];
   await file.save();
   const written = [`wrote ${file.path}`, ...lines].map((line) => `${line}\n`).join('');
   // The join token may expire before the timer fires.

@@ -23,6 +23,8 @@ prints the command to start it. To create a cluster, run this on each member:
 With --tls, a new cluster starts with authentication enabled, and root logs in
 by certificate. To add a member to a running cluster, use roster join.
 
+With --acme-email, a new --proxy also gets --https-redirect.
+
 Flags for all services:
 ${describeFlags(serviceFlags)}
 

@@ -25,6 +25,12 @@ type Flags = Parameters<typeof readProxySettings>[1] & {
   readonly values: { readonly force: boolean; readonly output: string; readonly 'write-template': boolean };
 };
 
+interface RendererSettings {
+  /** The earlier --route-probe-port. */
+  readonly probePort: number | undefined;
+  readonly usesAcme: boolean;
+}
+
 export interface ProxyPlan {
   readonly settings: ProxySettings;
   /** The earlier settings on which `settings` are based. */
@@ -44,13 +50,12 @@ interface Setup {
 
 /**
  * Throws if a file is in the way and --force is not set. Without --force, earlier settings and edits are kept.
- * `probePort` is the renderer's earlier --route-probe-port.
  */
 export async function planProxyFiles(
   name: ProxyName,
   confDir: string,
   flags: Flags,
-  probePort?: number,
+  { probePort, usesAcme }: RendererSettings,
 ): Promise<ProxyPlan> {
   const { force, output, 'write-template': writesTemplate } = flags.values;
   const [resourcePath, templatePath] = [
@@ -60,7 +65,9 @@ export async function planProxyFiles(
   const [oldResource, oldTemplate] = [read(resourcePath), read(templatePath)];
   const previous = parseSetup(oldResource, oldTemplate, probePort);
   const kept = previous?.settings.name === name && !force ? previous : undefined;
-  const settings = readProxySettings(name, flags, kept?.settings);
+  // Not even --force turns the redirect on for a site that is in use, because it loops behind an untrusted CDN.
+  const redirectsToHttps = usesAcme && (previous?.settings.redirectsToHttps ?? true);
+  const settings = readProxySettings(name, flags, kept?.settings ?? { ...DEFAULT_PROXY_SETTINGS, redirectsToHttps });
   const resource = kept
     ? replaceSettings(oldResource!, settings)
     : formatResource(PROXIES[name].describePackaged(), settings);
@@ -184,7 +191,7 @@ function includeInMainFile(dest: string, confDir: string): string[] {
 const read = (path: string): string | undefined => (existsSync(path) ? readAndParseFile(path, String) : undefined);
 
 /** Never replaces an earlier copy. */
-function backUp(path: string, confDir: string): string {
+export function backUp(path: string, confDir: string): string {
   const base = join(confDir, `${basename(path)}.orig`);
   let copy = base;
   for (let number = 2; existsSync(copy); number++) copy = `${base}.${number}`;

@@ -8,8 +8,9 @@ import { toEnvVarName } from '../../../lib/flags/environment.ts';
 import type { FlagTable, ParsedFlags } from '../../../lib/flags/table.ts';
 import { flag, literal } from '../../../lib/flags/values.ts';
 import { setupError } from '../setup/files.ts';
-import { grantFileOwnership, SERVICES, type serviceFlags } from '../setup/services.ts';
+import { grantFileOwnership, isHiddenFromServices, SERVICES, type serviceFlags } from '../setup/services.ts';
 import type { SettingsFile } from '../setup/settings-file.ts';
+import { httpsFlags, planHttps } from './https.ts';
 import { type ProxyPlan, planProxyFiles } from './proxy-files.ts';
 
 const DEFAULT_CONF_DIR = '/etc/confd';
@@ -22,19 +23,22 @@ export const rendererFlags = {
   ),
   confdir: { ...literal('', `directory for conf.d/ and templates/ (default ${DEFAULT_CONF_DIR})`), takes: 'DIR' },
   ...ROUTE_FLAGS,
+  ...httpsFlags,
 } as const satisfies FlagTable;
 
 type Flags = ParsedFlags<typeof rendererFlags & typeof serviceFlags>;
 
-/** Adds the routing settings to `file`, without saving it. With `--proxy`, returns the changes to the proxy's files. */
-export async function planRouting(file: SettingsFile, flags: Flags): Promise<ProxyPlan | undefined> {
+/**
+ * Adds the routing settings to `file`, without saving it. Returns a function that changes the other files and returns the
+ * lines to print.
+ */
+export async function planRouting(file: SettingsFile, flags: Flags): Promise<() => Promise<string[]>> {
   const { values, given } = flags;
   checkProxyFlags(values, given);
   if (values['write-template'] && values.proxy === '') throw new UsageError('--write-template requires --proxy');
   parseRoutePolicy(values);
   const certificates = values['certificate-dir'] && resolve(values['certificate-dir']);
-  if (certificates !== '' && !existsSync(certificates)) throw setupError(`${certificates} does not exist`);
-  if (certificates !== '' && values.output === '') grantFileOwnership(SERVICES.renderer, [certificates]);
+  const notes = certificates === '' ? [] : checkCertificateDir(certificates, values.output === '');
   const ca = values['proxy-upstream-ca'];
   if (![UNVERIFIED_CA, ''].includes(ca) && !existsSync(ca)) throw setupError(`${resolve(ca)} does not exist`);
   const resolved = { ...values, confdir: resolve(values.confdir), 'certificate-dir': certificates };
@@ -43,10 +47,26 @@ export async function planRouting(file: SettingsFile, flags: Flags): Promise<Pro
   );
   const probePort = Number(file.variables.CONFD_ROUTE_PROBE_PORT) || undefined;
   file.set(Object.fromEntries(names.map((name) => [toEnvVarName(name, 'CONFD'), String(resolved[name])])), values);
-  if (values.proxy === '') return undefined;
-  const plan = await planProxyFiles(values.proxy, file.variables.CONFD_CONFDIR ?? DEFAULT_CONF_DIR, flags, probePort);
-  const notes = setConfirmation(file, plan, flags);
-  return { ...plan, apply: () => [...plan.apply(), ...notes] };
+  const confDir = file.variables.CONFD_CONFDIR ?? DEFAULT_CONF_DIR;
+  const applyHttps = await planHttps(file, confDir, flags);
+  if (values.proxy === '') return async () => [...(await applyHttps()), ...notes];
+  const usesAcme = file.variables.CONFD_ACME_EMAIL !== undefined;
+  const plan = await planProxyFiles(values.proxy, confDir, flags, { probePort, usesAcme });
+  notes.push(...setConfirmation(file, plan, flags));
+  if (values['acme-email'] !== '' && !plan.settings.redirectsToHttps && !given.has('https-redirect'))
+    notes.push('note: plain HTTP is still served; to redirect it to HTTPS, run again with --https-redirect');
+  return async () => [...(await applyHttps()), ...plan.apply(), ...notes];
+}
+
+/** Returns notes to print. Certbot creates its directory only with the first certificate. */
+function checkCertificateDir(directory: string, isPackaged: boolean): string[] {
+  if (existsSync(directory)) {
+    if (isPackaged) grantFileOwnership(SERVICES.renderer, [directory]);
+    return [];
+  }
+  if (isPackaged && isHiddenFromServices(directory))
+    throw setupError(`${SERVICES.renderer.unit} cannot read ${directory}; choose a directory under /etc`);
+  return [`note: ${directory} does not exist yet; the renderer uses its certificates once it does`];
 }
 
 /** These let rosterctl confirm that the routes are served. Returns notes to print. */

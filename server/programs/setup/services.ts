@@ -39,6 +39,8 @@ const LOG_LINES_MAX = 10;
 /** Paths hidden by `ProtectHome=` and `PrivateTmp=`. */
 const HIDDEN_PATHS = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
+export const isHiddenFromServices = (path: string): boolean => HIDDEN_PATHS.test(path);
+
 /** Makes the service user the owner of `files`. Throws a RosterError if the service still could not read them. */
 export function grantFileOwnership({ unit, user }: Service, files: readonly string[]): void {
   const uid = lookUpUid(user);

@@ -280,6 +280,14 @@ describe.skipIf(changesHost)('roster init renderer --proxy', () => {
     });
   });
 
+  it('accepts a certificate directory that does not exist yet', async () => {
+    const { directory, init, read } = createFixture();
+    expect(await init(`renderer --certificate-dir ${directory}/live`)).toContain(
+      `${directory}/live does not exist yet`,
+    );
+    expect(read('settings')).toContain(`CONFD_CERTIFICATE_DIR=${directory}/live\n`);
+  });
+
   it.each([
     ['agent --endpoints h --proxy nginx', '--proxy applies only to roster init renderer'],
     ['renderer --proxy traefik', 'must be one of nginx, haproxy, caddy'],
@@ -287,7 +295,6 @@ describe.skipIf(changesHost)('roster init renderer --proxy', () => {
     ['renderer --proxy-http-port 81', 'requires --proxy'],
     ['renderer --write-template', '--write-template requires --proxy'],
     ['renderer --proxy nginx --proxy-http-port 443', 'must differ'],
-    ['renderer --proxy caddy --certificate-dir /', 'obtains its own certificates'],
     ['renderer --proxy nginx --now', 'cannot be combined with --output'],
   ])('rejects "%s" and writes nothing', async (line, message) => {
     const { init, readFiles } = createFixture();
