@@ -24,12 +24,16 @@ const EXTERNAL = ['lmdb', 'koffi', 'bcryptjs', 'yaml', ...OPTIONAL];
 /** Maps each output name (the path in `dist`, without its extension) to its source file. */
 const toInputMap = (paths) => Object.fromEntries(paths.map((path) => [path.replace(/\.\w+$/, ''), join(root, path)]));
 
+/** Doc comments would add 1.6 MB. Editors show those of the declaration files. */
+const comments = { jsdoc: false };
+
 const [programs, threads] = [new Inventory(), new Inventory()];
 
 const bundle = await createBundle(toInputMap(ENTRIES), EXTERNAL, [createLazyHttpPlugin(), programs.plugin()]);
 const { output } = await bundle.generate({
   chunkFileNames: 'chunks/[name].js',
   codeSplitting: { groups: CHUNK_GROUPS },
+  comments,
 });
 
 /** The browser client is a single file that pages can load directly. */
@@ -43,7 +47,7 @@ output.push(...(await browserBundle.generate()).output);
 /** For Jest and other tools that cannot `require` ES modules. Node.js itself always loads the ES modules above. */
 const commonjs = await createBundle(toInputMap(LIBRARIES), EXTERNAL, [programs.plugin()]);
 const names = { entryFileNames: '[name].cjs', chunkFileNames: 'chunks/[name].cjs' };
-output.push(...(await commonjs.generate({ format: 'cjs', dynamicImportInCjs: false, ...names })).output);
+output.push(...(await commonjs.generate({ format: 'cjs', dynamicImportInCjs: false, comments, ...names })).output);
 
 /** Worker threads receive their code as a string, so this bundle inlines its dependencies. */
 const thread = await createBundle(
@@ -51,7 +55,7 @@ const thread = await createBundle(
   [],
   [createPlainRequirePlugin(), threads.plugin()],
 );
-output.push(...(await thread.generate({ format: 'cjs', entryFileNames: '[name].cjs' })).output);
+output.push(...(await thread.generate({ format: 'cjs', entryFileNames: '[name].cjs', comments })).output);
 
 programs.save('programs');
 threads.save('threads');
