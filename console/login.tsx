@@ -3,16 +3,10 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ErrorMessage } from './components/error-message.tsx';
 import { toDisplayText } from './store/bytes.ts';
+import { listDraftKeys, readVoterReachability, type VoterReachability } from './store/logged-out.ts';
 import { session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';
-import {
-  getLastUser,
-  listDraftKeys,
-  login,
-  readVoterReachability,
-  sessionEndedAt,
-  type VoterReachability,
-} from './store/user.ts';
+import { getLastUser, login, sessionEndedAt } from './store/user.ts';
 import { formatTime, t } from './text/text.ts';
 import './login.css';
 

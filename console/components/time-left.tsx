@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { formatDuration, formatNumber, t } from '../text/text.ts';
+import { formatDuration } from '../text/quantities.ts';
+import { formatNumber, t } from '../text/text.ts';
 
 export interface TimeLeft {
   readonly seconds: number;

@@ -2,6 +2,7 @@
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { createLookup } from '../components/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
+import { formatTimeSpan } from '../text/quantities.ts';
 import { t } from '../text/text.ts';
 import { readChangesBetween } from './change-details.ts';
 import { type Change, userChanges } from './changes.ts';
@@ -10,7 +11,7 @@ import { isSoleCause } from './effects.ts';
 import { files, type RenderedFile } from './files.ts';
 import { keysRead } from './keys-read.ts';
 import { readHealthyInstancesAt } from './past-instances.ts';
-import { buildPhrase, formatTimeSpan, type Phrase } from './phrase.ts';
+import { buildPhrase, type Phrase } from './phrase.ts';
 import { formatAuthorName, type Problem } from './problems.ts';
 import { failures } from './records.ts';
 import { findFailedRender } from './renders.ts';

@@ -1,5 +1,5 @@
 /** Sentences with highlighted segments, and the time formats used in them. */
-import { formatTime, language, pluralize, t } from '../text/text.ts';
+import { formatTime, language, t } from '../text/text.ts';
 
 export interface PhraseSegment {
   readonly text: string;
@@ -28,19 +28,4 @@ export function formatPastTime(ms: number, now: number = Date.now()): string {
   const day: Intl.DateTimeFormatOptions =
     now - ms < 6 * DAY_MS ? { weekday: 'long' } : { day: 'numeric', month: 'short' };
   return date.toLocaleString(language.value, { ...day, hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
-}
-
-/** Formats the time without seconds. */
-export function formatClockTime(ms: number): string {
-  return new Date(ms).toLocaleTimeString(language.value, { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
-}
-
-/** Formats a duration using a single unit. */
-export function formatTimeSpan(ms: number): string {
-  const seconds = Math.round(ms / 1000);
-  if (seconds < 100) return pluralize(seconds, '{n} second', '{n} seconds');
-  const minutes = Math.round(seconds / 60);
-  return minutes < 100
-    ? pluralize(minutes, '{n} minute', '{n} minutes')
-    : pluralize(Math.round(minutes / 60), '{n} hour', '{n} hours');
 }

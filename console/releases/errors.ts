@@ -2,7 +2,8 @@
 import { ReleaseError } from '../../model/releases/errors.ts';
 import { toDisplayText } from '../store/bytes.ts';
 import { StoreError } from '../store/session.ts';
-import { formatSize, t } from '../text/text.ts';
+import { formatSize } from '../text/quantities.ts';
+import { t } from '../text/text.ts';
 
 export const preconditionFailed = (error: string): StoreError => new StoreError(412, { error });
 

@@ -3,7 +3,6 @@
  * retains the previous user's data. If the same user logs back in after a session expires, the page keeps its state.
  */
 import { signal } from '@preact/signals';
-import type { Bytes } from './bytes.ts';
 import { loadSession, type Session, send, session, setSessionGuard } from './session.ts';
 
 /** The user whose data this page can hold. Empty while authentication is disabled. */
@@ -51,30 +50,6 @@ async function post(path: string, body: object): Promise<void> {
 async function broadcastSessionChange(): Promise<void> {
   loginChannel.postMessage('changed');
   await loadSession();
-}
-
-/** Prefix of draft entries in this tab's session storage; see drafts.ts. */
-const DRAFT_PREFIX = 'roster-draft:';
-
-/** Returns the keys that have unsaved drafts from the last user. */
-export function listDraftKeys(): readonly Bytes[] {
-  try {
-    return Object.keys(sessionStorage).flatMap((name) =>
-      name.startsWith(DRAFT_PREFIX) ? name.slice(DRAFT_PREFIX.length) : [],
-    );
-  } catch {
-    return [];
-  }
-}
-
-export interface VoterReachability {
-  /** Number of voting members. */
-  readonly all: number;
-  readonly answering: number;
-}
-
-export async function readVoterReachability(): Promise<VoterReachability> {
-  return (await send('/answering')).json() as Promise<VoterReachability>;
 }
 
 /** While authentication is disabled, all data is visible to everyone, so any session is accepted. */

@@ -69,31 +69,3 @@ const timeFormat = computed(
 export function formatTime(ms: number): string {
   return timeFormat.value.format(ms);
 }
-
-/** Formats the time for today's timestamps, and the date otherwise. */
-export function formatIsoTimeOrDate(iso: string): string {
-  const date = new Date(iso);
-  if (date.toDateString() === new Date().toDateString()) return formatTime(date.getTime());
-  return date.toLocaleDateString(language.value, { day: 'numeric', month: 'short' });
-}
-
-const UNITS = ['B', 'KB', 'MB', 'GB', 'TB'];
-
-export function formatSize(bytes: number): string {
-  const power = bytes < 1000 ? 0 : Math.min(Math.floor(Math.log10(bytes) / 3), UNITS.length - 1);
-  const value = bytes / 1000 ** power;
-  return `${formatNumber(value, { maximumFractionDigits: power > 0 && value < 10 ? 1 : 0 })} ${UNITS[power]}`;
-}
-
-const PERIODS = [
-  [86_400, 'd'],
-  [3600, 'h'],
-  [60, 'min'],
-  [1, 's'],
-] as const;
-
-/** Uses only the largest unit: `18 d`, `6 min`. */
-export function formatDuration(seconds: number): string {
-  const [length, unit] = PERIODS.find(([each]) => seconds >= each) ?? [1, 's'];
-  return `${formatNumber(Math.floor(seconds / length))} ${t(unit)}`;
-}

@@ -12,8 +12,9 @@ import { type Commands, formatDeleteCommands, formatReadCommands, formatSaveComm
 import type { Pair } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { deleteKey } from '../../store/save-key.ts';
+import { formatSize } from '../../text/quantities.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
-import { formatNumber, formatSize, t } from '../../text/text.ts';
+import { formatNumber, t } from '../../text/text.ts';
 import { findVersionAt, type OpenKey } from './open-key.ts';
 
 /** `revision` is the past revision being shown, or 0 for the current value. */

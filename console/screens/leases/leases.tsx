@@ -21,7 +21,8 @@ import {
   revokeLease,
 } from '../../store/leases.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { formatDuration, pluralize, t } from '../../text/text.ts';
+import { formatDuration } from '../../text/quantities.ts';
+import { pluralize, t } from '../../text/text.ts';
 import './leases.css';
 
 const REFRESH_MS = 5000;

@@ -14,12 +14,13 @@ import { type Difference, lookupDifference } from '../../fleet/differences.ts';
 import { LazyUndo } from '../../fleet/lazy-undo.tsx';
 import { quorum } from '../../fleet/members.ts';
 import { usePausedChanges } from '../../fleet/paused-changes.ts';
-import { formatClockTime, formatPastTime, formatTimeSpan } from '../../fleet/phrase.ts';
+import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import { describePropagation } from '../../fleet/propagation.ts';
 import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { mayRead, mayWriteKey } from '../../store/permissions.ts';
+import { formatClockTime, formatTimeSpan } from '../../text/quantities.ts';
 import { language, pluralize, t } from '../../text/text.ts';
 import './recent-activity.css';
 

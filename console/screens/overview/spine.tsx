@@ -6,7 +6,7 @@ import type { JSX } from 'preact';
 import { findFailedService } from '../../fleet/causes.ts';
 import { readsService } from '../../fleet/file-details.ts';
 import { cluster, type Member } from '../../fleet/members.ts';
-import { formatClockTime } from '../../fleet/phrase.ts';
+import { formatClockTime } from '../../text/quantities.ts';
 import { t } from '../../text/text.ts';
 import { hoverTarget } from './hover.ts';
 import { type FileRow, getHostWireY, isBand, type Layout, type ServiceRow } from './layout.ts';

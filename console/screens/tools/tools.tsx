@@ -17,7 +17,8 @@ import {
   readSnapshot,
   runImport,
 } from '../../store/transfer.ts';
-import { formatSize, pluralize, t } from '../../text/text.ts';
+import { formatSize } from '../../text/quantities.ts';
+import { pluralize, t } from '../../text/text.ts';
 import { DeletePrefix } from './delete-prefix.tsx';
 import { ReasonInput, Tool, useTask } from './tool.tsx';
 import { Transaction } from './transaction.tsx';

@@ -9,7 +9,8 @@ import { buildHref, navigate, route } from '../../routing/route.ts';
 import { fromText, toDisplayText, toText } from '../../store/bytes.ts';
 import { formatWatchCommands } from '../../store/commands.ts';
 import { readableRanges } from '../../store/permissions.ts';
-import { formatIsoTimeOrDate, formatNumber, formatTime, pluralize, t } from '../../text/text.ts';
+import { formatIsoTimeOrDate } from '../../text/quantities.ts';
+import { formatNumber, formatTime, pluralize, t } from '../../text/text.ts';
 import { getAuthorship, queueAuthorLookup } from './authors.ts';
 import {
   EVENTS_MAX,
