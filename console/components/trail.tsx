@@ -1,5 +1,6 @@
 /** A timeline of a change's effects: saved, written, reloaded, healthy. */
 import type { JSX } from 'preact';
+import './trail.css';
 
 export interface Step {
   readonly title: string;
