@@ -1,4 +1,5 @@
-/** Detects the problems whose code is excluded from the initial bundle: rollouts, agents and enrollments. */
+/** Detects the problems whose code is excluded from the initial bundle: rollouts, agents, enrollments and certificates. */
+
 import { effect } from '@preact/signals';
 import { findTeamProblems } from '../../model/fleet/node-problems.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
@@ -6,6 +7,7 @@ import type { GroupProgress } from '../../model/rollouts/progress.ts';
 import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { mayRead } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
+import { certificateProblems } from './certificates.ts';
 import { areDeferredProblemsLoaded, deferredWarning } from './coverage.ts';
 import { explainUnknownEnrollments, findEnrollmentProblems } from './enrollment.ts';
 import { buildPhrase, toPlainText } from './phrase.ts';
@@ -21,6 +23,7 @@ export function watchDeferredProblems(): () => void {
       ...rollouts.value.flatMap(findRolloutProblems),
       ...nodes.value.flatMap(findAgentProblems),
       ...findEnrollmentProblems(),
+      ...certificateProblems.value,
     ];
     if (found.length + deferredProblems.peek().length > 0) deferredProblems.value = found;
     deferredWarning.value = explainUnknownEnrollments();

@@ -1,4 +1,5 @@
 /** Simplified Chinese translations, keyed by English text. test/console/text.test.ts checks for missing entries. */
+import { certificates } from './zh-cn/certificates.ts';
 import { credentials } from './zh-cn/credentials.ts';
 import { files } from './zh-cn/files.ts';
 import { fleet } from './zh-cn/fleet.ts';
@@ -19,6 +20,7 @@ export const words: Readonly<Record<string, string>> = {
   ...nodes,
   ...credentials,
   ...files,
+  ...certificates,
   ...keys,
   ...releases,
   ...others,

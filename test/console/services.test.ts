@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { CertificateEntry } from '../../model/certificates/report.ts';
 import { formatPublishedKey } from '../../model/renderer-report.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { FakeEngine } from '../registrator/sources/docker/fake-engine.ts';
@@ -30,6 +31,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
   const get = async (key: string) => (await fetch(`http://${store.endpoint}/kv/${encodeURIComponent(key)}`)).text();
   const put = (key: string, record: object) =>
     fetch(`http://${store.endpoint}/kv/${encodeURIComponent(key)}`, { method: 'PUT', body: JSON.stringify(record) });
+  const remove = (key: string) => fetch(`http://${store.endpoint}/kv/${encodeURIComponent(key)}`, { method: 'DELETE' });
 
   const register = async (host: string, services: readonly object[]) => {
     await mkdir(join(directory, host));
@@ -298,6 +300,38 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     expect(await search.inputValue()).toBe(Object.keys(searches).at(-1));
     await page.getByRole('link', { name: 'portal' }).click();
     await region('portal').getByText('Refused (503)').waitFor();
+  });
+
+  it('shows the certificates of routes, and their problems on the overview and the file', async () => {
+    const policy = { domains: {}, allowHostless: true, allowLoopback: true };
+    const expiresMs = Date.UTC(2099, 5, 15, 12);
+    const publish = (node: string, entries: readonly CertificateEntry[], certificateProblems: string[] = []) => {
+      const certificates = { group: 'default', access: 'granted', entries, omitted: 0 };
+      const routing = { policy, retained: [], held: [], refused: [], certificateProblems, certificates };
+      const report = { state: 'ok', reads: [], prefixes: [], reloads: 0, otherServices: {}, routing };
+      return put(formatPublishedKey(node, 'tls.toml'), report);
+    };
+    onTestFinished(async () => {
+      for (const node of ['lb-2', 'lb-3']) await remove(formatPublishedKey(node, 'tls.toml'));
+    });
+    const valid = { name: '*.corp.test', state: 'valid', expiresMs, isServed: true } as const;
+    const old = { name: 'old.example.com', state: 'expiring', expiresMs } as const;
+    await publish('lb-2', [valid, { name: old.name, state: 'missing', detail: '<b>rate limited</b>' }]);
+    await publish('lb-3', [valid, old]);
+    await open('services?view=routes');
+    await page.getByRole('row', { name: '*.corp.test/api' }).getByText('(until 15 Jun 2099)').waitFor();
+    await page.getByLabel('Search routes').fill('certificate missing');
+    await expect.poll(() => page.getByRole('table').locator('code').allTextContents()).toEqual([old.name]);
+    await page.getByRole('link', { name: 'portal' }).click();
+    await region('Routes').getByText('Certificate missing on lb-2: <b>rate limited</b>').waitFor();
+
+    await open('overview');
+    await page.getByRole('link', { name: 'old.example.com has no certificate on lb-2.' }).click();
+    await region('Certificates').getByText('Certificate valid').waitFor();
+    await region('Files').getByText('The certificate for old.example.com expires soon on lb-3.').waitFor();
+    await publish('lb-2', [valid], ['a.pem has no private key']);
+    await region('Status').getByText('tls.toml on lb-2 has a certificate problem').waitFor();
+    await region('Certificates').getByText('a.pem has no private key').waitFor();
   });
 
   it('finds a service by the host of its route', async () => {

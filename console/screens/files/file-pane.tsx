@@ -1,4 +1,5 @@
 /** The detail pane for a rendered file: its problem, content, pending changes and source. */
+
 import type { JSX } from 'preact';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { CopyAs } from '../../components/copy-as.tsx';
@@ -17,6 +18,7 @@ import { buildHref } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText, toText } from '../../store/bytes.ts';
 import { formatReadCommands } from '../../store/commands.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
+import { FileCertificates } from './file-certificates.tsx';
 import { FileTrail, findServiceProblem } from './file-trail.tsx';
 
 export function FilePane({ id, file }: { id: Bytes; file: RenderedFile | undefined }): JSX.Element {
@@ -67,6 +69,7 @@ function FileView({ file }: { file: RenderedFile }): JSX.Element {
           {`\n${refused.message}`}
         </pre>
       )}
+      <FileCertificates file={file} />
       {report === undefined ? (
         <pre class="words mono">{toText(value) ?? toDisplayText(value)}</pre>
       ) : (

@@ -1,10 +1,12 @@
 /** The Files screen: rendered files that need attention first, then the rest grouped by host. */
+
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { usePanes } from '../../components/panes.ts';
+import { certificateProblems } from '../../fleet/certificates.ts';
 import { describeLastReload, listKeys } from '../../fleet/file-details.ts';
 import { files, filesMirror, getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { watchFleet } from '../../fleet/problems.ts';
@@ -44,7 +46,10 @@ export function Screen(): JSX.Element {
   );
 }
 
-const needsAttention = ({ state }: RenderedFile): boolean => state !== 'ok' && state !== 'waiting';
+const findCertificateProblem = ({ id }: RenderedFile) => certificateProblems.value.find(({ link }) => link[1] === id);
+
+const needsAttention = (file: RenderedFile): boolean =>
+  (file.state !== 'ok' && file.state !== 'waiting') || findCertificateProblem(file) !== undefined;
 
 /**
  * Returns the file to show until the user selects one: the first with a problem at load time. It does not change when
@@ -99,7 +104,8 @@ function List({ all, open }: ListProps): JSX.Element {
                 {some.map((file) => (
                   <Row key={file.id} file={file} isOpen={file.id === open} place={file.host}>
                     <p>
-                      {describeFileFailure(file)} {describeActiveVersion(file)}
+                      {describeFileFailure(file)} {describeActiveVersion(file)}{' '}
+                      {findCertificateProblem(file)?.sentence.map(({ text }) => text)}
                     </p>
                   </Row>
                 ))}

@@ -101,7 +101,7 @@ function File({ row: { file, problem } }: { row: FileRow }): JSX.Element {
         </span>
       )}
       <i class="to" />
-      {problem === undefined ? null : <p class="clip">{problem.why || problem.title}</p>}
+      {problem === undefined ? null : <p class="clip">{(refused && problem.why) || problem.title}</p>}
     </li>
   );
 }

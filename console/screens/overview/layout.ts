@@ -75,8 +75,14 @@ export function computeLayout(
   files: readonly RenderedFile[],
   problems: readonly Problem[],
 ): Layout {
+  // A file can have two problems, and the more serious one comes first.
   const indexProblems = (kind: Problem['kind']) =>
-    new Map(problems.filter((each) => each.kind === kind).map((each) => [each.link[1]!, each]));
+    new Map(
+      problems
+        .toReversed()
+        .filter((each) => each.kind === kind)
+        .map((each) => [each.link[1]!, each]),
+    );
   const left = layOutServices(services, indexProblems('service'));
   const { hosts, moreHosts } = layOutHosts(files, indexProblems('file'), left.height);
   const last = hosts.at(-1);

@@ -85,7 +85,7 @@ function StoreNote({ isStuck }: { isStuck: boolean }): JSX.Element {
 
 function FileHeadings({ layout }: { layout: Layout }): JSX.Element {
   const all = files.value;
-  const broken = problems.value.filter(({ kind, level }) => kind === 'file' && level === 'bad').length;
+  const broken = all.filter(({ state }) => state === 'failed').length;
   const hosts = layout.hosts.length + layout.moreHosts;
   const isKnown = all.length > 0 || explainUnknownFiles() === undefined;
   return (

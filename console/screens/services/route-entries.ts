@@ -1,10 +1,13 @@
 /** Prepares routes for the list of all routes: sorted with problems first, and searchable. */
+
 import { computed } from '@preact/signals';
+import type { CertificateStatus } from '../../../model/fleet/certificate-status.ts';
 import { ROUTE_STATE_LABELS, type RouteState, type RouteStatus } from '../../../model/fleet/route-status.ts';
 import { parseRouteOrPlaceholder, type Route } from '../../../model/routes/route.ts';
+import { getCertificateColor, getCertificateLabel } from '../../fleet/certificate-state.tsx';
 import { t } from '../../text/text.ts';
 import { ROUTE_BADGES } from './route-badge.tsx';
-import { allRoutes } from './route-statuses.ts';
+import { allRoutes, findCertificate } from './route-statuses.ts';
 import { matchesRoute, parseSearchTerms } from './search-terms.ts';
 
 /** In list order. All but `unknown` are badge colors. */
@@ -13,7 +16,8 @@ const SEVERITIES = ['bad', 'warn', 'unknown', '', 'good'] as const;
 export interface RouteEntry {
   readonly status: RouteStatus;
   readonly parsed: Route | undefined;
-  /** That of the worst outcome. */
+  readonly certificate: CertificateStatus | undefined;
+  /** That of the worst outcome, or of the certificate. */
   readonly severity: (typeof SEVERITIES)[number];
   readonly searchText: string;
 }
@@ -35,10 +39,17 @@ function createEntry(status: RouteStatus): RouteEntry {
     ...renderers,
   ]);
   if (held > 0) labels.push(t('{n} held', { n: held }));
+  const severities = outcomes.map(({ state }) => getSeverity(state));
+  const certificate = findCertificate.value(route);
+  if (certificate !== undefined) {
+    labels.push(getCertificateLabel(certificate.state));
+    severities.push(getCertificateColor(certificate.state));
+  }
   return {
     status,
+    certificate,
     parsed: parseRouteOrPlaceholder(route),
-    severity: SEVERITIES.find((each) => outcomes.some(({ state }) => getSeverity(state) === each)) ?? '',
+    severity: SEVERITIES.find((each) => severities.includes(each)) ?? '',
     searchText: [route, service, ...labels].join('\n').toLowerCase(),
   };
 }

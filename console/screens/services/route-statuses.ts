@@ -1,5 +1,7 @@
 /** The status of every route, computed from the console's mirrors as `rosterctl route list` computes it. */
+
 import { computed } from '@preact/signals';
+import { createCertificateFinder } from '../../../model/fleet/certificate-status.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
 import {
   buildRouteStatuses,
@@ -8,6 +10,7 @@ import {
   type RouteStatus,
 } from '../../../model/fleet/route-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { certificates } from '../../fleet/certificates.ts';
 import { isFleetLoading, mirror, nodes, parseRecord, roots, type Service, services } from '../../fleet/services.ts';
 import type { Mirror } from '../../store/mirror.ts';
 import { mirror as reports, templates } from '../../store/templates.ts';
@@ -48,3 +51,5 @@ export function listServiceRoutes(name: string, service: Service | undefined): R
   if (reports.state.value === 'reading' || !mayHaveRoutes(service ?? { name, instances: [] }, files.value)) return [];
   return buildRouteStatuses(collectSources(), name);
 }
+
+export const findCertificate = computed(() => createCertificateFinder(certificates.value));

@@ -1,6 +1,8 @@
 /** A table of routes with their statuses and reasons. */
+
 import type { JSX } from 'preact';
 import { isRouteProblem, type RouteOutcome } from '../../../model/fleet/route-status.ts';
+import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { formatNumber, t } from '../../text/text.ts';
@@ -81,6 +83,12 @@ function Row({ entry }: { entry: RouteEntry }): JSX.Element {
         ))}
         {outage === undefined ? null : <p>{t('No instance is in use: {causes}', { causes: outage })}</p>}
         {held === 0 ? null : <p>{t('{n} held', { n: held })}</p>}
+        {entry.certificate === undefined ? null : (
+          <div>
+            <CertificateBadge status={entry.certificate} />
+            <CertificateReasons status={entry.certificate} />
+          </div>
+        )}
       </td>
     </tr>
   );

@@ -1,0 +1,78 @@
+/** The certificates that the renderers report, and their problems. */
+import { computed } from '@preact/signals';
+import { PROBLEM_STATES } from '../../model/certificates/report.ts';
+import {
+  buildCertificateStatuses,
+  type CertificateDetail,
+  type CertificateStatus,
+} from '../../model/fleet/certificate-status.ts';
+import { escapeInvisible } from '../store/bytes.ts';
+import { pluralize, t } from '../text/text.ts';
+import { files, filesMirror, getFileName, type RenderedFile } from './files.ts';
+import { buildPhrase, toPlainText } from './phrase.ts';
+import { type Problem, withPeriod } from './problems.ts';
+import { nodes } from './services.ts';
+
+function buildStatuses(from: readonly RenderedFile[], hasAllFiles: boolean): CertificateStatus[] {
+  const reported = from.map(({ node, report }) => ({ node, record: report }));
+  return buildCertificateStatuses({ files: reported, nodes: nodes.value, hasAllFiles, nowMs: Date.now() });
+}
+
+export const certificates = computed(() =>
+  buildStatuses(files.value, filesMirror.state.value === 'ready' && !filesMirror.isPartial),
+);
+
+/** Ignores what other load balancers report. */
+export const listFileCertificates = (file: RenderedFile): CertificateStatus[] => buildStatuses([file], true);
+
+type Finding = CertificateDetail & Pick<CertificateStatus, 'group' | 'name'>;
+
+/** At most one for each file, because one cause often affects many hosts. */
+export const certificateProblems = computed((): Problem[] => {
+  const findings = PROBLEM_STATES.flatMap((state) =>
+    certificates.value.flatMap(({ group, name, details }) =>
+      details.filter((detail) => detail.state === state).map((detail) => ({ ...detail, group, name })),
+    ),
+  );
+  return files.value.flatMap((file) => findProblem(file, findings) ?? []);
+});
+
+function findProblem(file: RenderedFile, findings: readonly Finding[]): Problem | undefined {
+  const routing = file.report?.routing;
+  if (routing === undefined) return undefined;
+  const { host, path, id } = file;
+  const isThisFile = (balancer: string): boolean => balancer === host || balancer === `${host}:${path}`;
+  const [worst, ...others] = findings.filter(
+    ({ group, nodes: affected }) =>
+      group === routing.certificates?.group && (affected.length === 0 || affected.some(isThisFile)),
+  );
+  const [reason] = routing.certificateProblems;
+  if (worst === undefined && reason === undefined) return undefined;
+  const sentence = buildPhrase(selectHeadline(worst), {
+    host,
+    file: getFileName(file),
+    name: escapeInvisible(worst?.name ?? ''),
+  });
+  const cause = escapeInvisible((worst === undefined ? reason : worst.text) ?? '');
+  const more = pluralize(others.length, '{n} more certificate has a problem', '{n} more certificates have problems');
+  return {
+    kind: 'file',
+    level: worst === undefined || worst.state === 'expiring' ? 'warn' : 'bad',
+    subject: path,
+    since: undefined,
+    title: toPlainText(sentence),
+    sentence: withPeriod(sentence),
+    why: [cause, others.length === 0 ? '' : more].flatMap((text) => (text === '' ? [] : toSentence(text))).join(' '),
+    link: ['files', id],
+  };
+}
+
+const toSentence = (text: string): string => text.replace(/\.?$/, t('.'));
+
+function selectHeadline(worst: Finding | undefined): string {
+  if (worst === undefined) return t('*{file} on {host} has a certificate problem*');
+  if (worst.state === 'expired') return t('*The certificate for {name} has expired* on {host}');
+  if (worst.state === 'missing') return t('*{name} has no certificate* on {host}');
+  if (worst.state === 'unserved') return t('*The certificate for {name} is not served* by {host}');
+  return t('*The certificate for {name} expires soon* on {host}');
+}

@@ -1,0 +1,21 @@
+/** Certificates, on every screen. */
+export const certificates: Readonly<Record<string, string>> = {
+  Certificates: '证书',
+  'Certificate expired': '证书已过期',
+  'Certificate missing': '证书缺失',
+  'Certificate not served': '证书未生效',
+  'Certificate expires soon': '证书即将过期',
+  'Certificate pending': '证书等待中',
+  'Certificate not confirmed': '证书未确认',
+  'Certificate valid': '证书有效',
+  'Certificate unused': '证书未使用',
+  '(until {date})': '（有效期至 {date}）',
+  '({date})': '（{date}）',
+  'Next attempt: {time}': '下次尝试：{time}',
+  '{n} more certificates have problems': '另有 {n} 个证书存在问题',
+  '*{file} on {host} has a certificate problem*': '*{host} 上的 {file} 存在证书问题*',
+  '*The certificate for {name} has expired* on {host}': '{host} 上 *{name} 的证书已过期*',
+  '*{name} has no certificate* on {host}': '{host} 上 *{name} 没有证书*',
+  '*The certificate for {name} is not served* by {host}': '{host} *未使用 {name} 的证书*',
+  '*The certificate for {name} expires soon* on {host}': '{host} 上 *{name} 的证书即将过期*',
+};
