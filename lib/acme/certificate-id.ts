@@ -1,5 +1,4 @@
-import 'reflect-metadata';
-import { AuthorityKeyIdentifierExtension, X509Certificate } from '@peculiar/x509';
+import { AuthorityKeyIdentifierExtension, X509Certificate } from '../certificates/x509.ts';
 import { CERTIFICATE_PATTERN } from '../host/trust-anchors.ts';
 
 /** The RFC 9773 ID of the first certificate in `pem`. Undefined if it is unreadable or has no authority key ID. */

@@ -146,7 +146,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
 
   'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2', 'lib/host/listen.ts'],
-  'server/transport/tls': ['server/config', 'lib/host', 'core/errors.ts'],
+  'server/transport/tls': ['server/config', 'lib/certificates/x509.ts', 'lib/host', 'core/errors.ts'],
   'server/transport/upstream': ['client', 'lib/host', 'core/rpc', 'core/errors.ts'],
 
   // Only the file format. The snapshot code interprets the buckets.

@@ -1,8 +1,7 @@
 /** Creates X.509 certificates with P-256 keys. The library is slow to load, so servers import this file on demand. */
-import 'reflect-metadata';
 import { createPrivateKey, generateKeyPairSync, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
-import * as x509 from '@peculiar/x509';
+import * as x509 from '../../../lib/certificates/x509.ts';
 import { BACKDATE_MS } from '../../../lib/host/trust-anchors.ts';
 import { toAddressBytes } from './ip-address.ts';
 

@@ -7,7 +7,7 @@ import { request as httpsRequest, type RequestOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { Client } from '../../../client/etcd/client.ts';
 import { put } from '../../../client/kv/txn.ts';
@@ -27,8 +27,13 @@ export interface Reply {
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-export const eventually = <T>(read: () => T) =>
-  expect.poll(read, { interval: 20, timeout: byTier({ ci: 60_000, soak: 600_000 }) });
+const POLLING = { interval: 20, timeout: byTier({ ci: 60_000, soak: 600_000 }) };
+
+export const eventually = <T>(read: () => T) => expect.poll(read, POLLING);
+
+/** Unlike {@link eventually}, this also works in concurrent tests. */
+export const until = <T>(assertion: () => T | Promise<T>, interval = POLLING.interval): Promise<T> =>
+  vi.waitFor(assertion, { ...POLLING, interval });
 
 export class Balancer {
   readonly proxy: ProxyName;
@@ -178,7 +183,7 @@ export class Balancer {
         `${state} ${error}\n${this.log.slice(-3_000)}`
       );
     };
-    await eventually(describeState).toBe(true);
+    await until(async () => expect(await describeState()).toBe(true));
   }
 
   async readReport(): Promise<PublishedTemplate | undefined> {

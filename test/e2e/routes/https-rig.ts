@@ -5,16 +5,14 @@ import { writeFile } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { vi } from 'vitest';
 import { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import type { CertificateReport } from '../../../model/certificates/report.ts';
 import { type Pebble, type PebbleOptions, startPebble } from '../../support/pebble.ts';
-import { Balancer } from './balancer.ts';
+import { Balancer, until as poll } from './balancer.ts';
 import type { Build } from './builds.ts';
 
-/** Unlike `expect.poll`, this also works in concurrent tests. */
-export const until = <T>(assertion: () => T | Promise<T>): Promise<T> =>
-  vi.waitFor(assertion, { interval: 100, timeout: 90_000 });
+/** Handshakes are too expensive to repeat at the usual interval. */
+export const until = <T>(assertion: () => T | Promise<T>): Promise<T> => poll(assertion, 250);
 
 export class HttpsRig {
   readonly balancers: readonly [Balancer, Balancer];
