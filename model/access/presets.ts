@@ -1,5 +1,6 @@
 /** The permissions that each kind of user needs. `rosterctl user add --preset` and the table in docs/keys.md use them. */
 import { BACKUPS_PREFIX } from '../backup-report.ts';
+import { CERTIFICATES_PREFIX } from '../certificates/record-keys.ts';
 import { NODES_PREFIX } from '../fleet/node-record.ts';
 import { DEFAULT_APPLIED_PREFIX } from '../releases/applied.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
@@ -13,8 +14,11 @@ import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { READS_PREFIX } from '../services/reads.ts';
 import { NAME_KEY } from '../store-name.ts';
 
-export const PRESETS = ['agent', 'renderer', 'application', 'publisher', 'viewer', 'backup'] as const;
+export const PRESETS = ['agent', 'renderer', 'load-balancer', 'application', 'publisher', 'viewer', 'backup'] as const;
 export type Preset = (typeof PRESETS)[number];
+
+/** A preset also has all the permissions of its base. */
+export const BASE_PRESETS: Readonly<Partial<Record<Preset, Preset>>> = { 'load-balancer': 'renderer' };
 
 export interface Scope {
   /** Each ends with a slash. Default: none. */
@@ -75,6 +79,8 @@ export const RULES: readonly Rule[] = [
   { prefixes: [NODES_PREFIX], scopedBy: 'node', readwrite: ['agent', 'renderer'] },
   { prefixes: [PUBLISHED_PREFIX], scopedBy: 'node', mayContainValues: true, read: ['viewer'], readwrite: ['renderer'] },
   { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
+  // The records are encrypted, so a viewer learns only the names and the validity of the certificates.
+  { prefixes: [CERTIFICATES_PREFIX], read: ['viewer'], readwrite: ['load-balancer'] },
   { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
   { prefixes: [''], read: ['backup'] },
 ];
@@ -95,6 +101,13 @@ export function listGrants(preset: Preset, scope: Scope = {}): Grant[] {
   });
 }
 
+/** Returns the grants that the preset has in addition to those of its base. They take no scope. */
+export function listAddedGrants(preset: Preset): Grant[] {
+  const base = BASE_PRESETS[preset];
+  const inherited = base === undefined ? [] : listGrants(base);
+  return listGrants(preset).filter(({ prefix }) => !inherited.some((grant) => grant.prefix === prefix));
+}
+
 export function isScopedBy(preset: Preset, part: keyof Scope): boolean {
   return RULES.some((rule) => rule.scopedBy === part && findAccess(rule, preset) !== undefined);
 }
@@ -103,5 +116,6 @@ const withoutRead = (access: Grant['access'] | undefined): Grant['access'] | und
   access === 'readwrite' ? 'write' : undefined;
 
 function findAccess(rule: Rule, preset: Preset): Grant['access'] | undefined {
-  return (['readwrite', 'read'] as const).find((access) => rule[access]?.includes(preset));
+  const isGranted = (each: Preset): boolean => each === preset || each === BASE_PRESETS[preset];
+  return (['readwrite', 'read'] as const).find((access) => rule[access]?.some(isGranted));
 }

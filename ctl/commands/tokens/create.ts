@@ -9,6 +9,7 @@ import { type Credential, CredentialKind } from '../../../core/wire/credentials.
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { formatJoinToken } from '../../../lib/host/join-token.ts';
 import { hashSecret, looksLikeToken } from '../../../lib/host/token-secret.ts';
+import { BASE_PRESETS } from '../../../model/access/presets.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { type PresetFlags, parsePresetFlags, type ScopedPreset } from '../../etcdctl/v3/preset-flags.ts';
 import { formatPresetRole, preparePresetUser } from '../../etcdctl/v3/preset-user.ts';
@@ -77,7 +78,8 @@ async function checkNameIsFree({ client, call }: Context, name: string): Promise
 async function checkNoOtherRoles({ client, call }: Context, name: string, { preset }: ScopedPreset): Promise<void> {
   try {
     const { roles } = await client.call(rpcs.userGet, { name }, call);
-    if (roles.every((role) => role === formatPresetRole(preset, name))) return;
+    const expected = [preset, BASE_PRESETS[preset] ?? preset].map((each) => formatPresetRole(each, name));
+    if (roles.every((role) => expected.includes(role))) return;
   } catch (error) {
     if (hasCode(error, 'UserNotFound')) return;
     throw error;

@@ -11,6 +11,8 @@ export interface PresetFlags extends Scope {
 export interface ScopedPreset {
   readonly preset: Preset;
   readonly grants: readonly Grant[];
+  /** Whether any scope flag was given. */
+  readonly hasScope: boolean;
 }
 
 const SCOPE_FLAGS = ['prefix', 'service', 'node'] as const;
@@ -57,5 +59,5 @@ export function parsePresetFlags(flags: PresetFlags): ScopedPreset | undefined {
     if (reserved !== undefined)
       throw usageError(`--prefix ${prefix} overlaps ${reserved}, which is reserved for Roster`);
   }
-  return { preset, grants };
+  return { preset, grants, hasScope: given.length > 0 };
 }

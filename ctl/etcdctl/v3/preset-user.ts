@@ -7,7 +7,7 @@ import { BACKUP_ROLE } from '../../../core/auth/permit.ts';
 import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type AuthUserAddRequest, type Permission, PermissionType } from '../../../core/wire/messages.ts';
-import type { Grant, Preset } from '../../../model/access/presets.ts';
+import { BASE_PRESETS, type Grant, listAddedGrants, type Preset } from '../../../model/access/presets.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import type { ScopedPreset } from './preset-flags.ts';
 
@@ -25,7 +25,7 @@ export function formatPresetRole(preset: Preset, user: string): string {
 export async function preparePresetUser(
   context: Context,
   name: string,
-  { preset, grants }: ScopedPreset,
+  { preset, grants, hasScope }: ScopedPreset,
   describeUser: () => Promise<Partial<AuthUserAddRequest>>,
 ): Promise<{ role: string; outcome: string }> {
   const { client, call } = context;
@@ -34,9 +34,25 @@ export async function preparePresetUser(
   if (existing === undefined && role !== BACKUP_ROLE) await checkLeftoverRole(context, role, grants);
   if (existing === undefined) await client.call(rpcs.userAdd, await describeUser(), call);
   else context.warn(`User ${name} already exists, and keeps its password and roles`);
-  await ensureRole(context, role, grants);
+  const inherited = hasScope ? undefined : await inheritScope(context, name, preset, existing?.roles ?? []);
+  await ensureRole(context, role, inherited ?? grants.map(toPermission));
   const outcome = existing === undefined ? `User ${name} created with role ${role}` : `User ${name} has role ${role}`;
   return { role, outcome };
+}
+
+/** Without this, upgrading a renderer that is limited to some services or nodes would give it access to all. */
+async function inheritScope(
+  context: Context,
+  name: string,
+  preset: Preset,
+  roles: readonly string[],
+): Promise<Permission[] | undefined> {
+  const base = BASE_PRESETS[preset];
+  const role = base && formatPresetRole(base, name);
+  if (role === undefined || !roles.includes(role)) return undefined;
+  const { perm } = await context.client.call(rpcs.roleGet, { role }, context.call);
+  context.warn(`The new role has the same scope as ${role}`);
+  return [...perm, ...listAddedGrants(preset).map(toPermission)];
 }
 
 /** A role outlives its user, and a new user with the same name must not inherit a wider scope. */
@@ -47,11 +63,10 @@ async function checkLeftoverRole({ client, call }: Context, role: string, grants
   throw new CommandError(`role ${role} exists with other permissions; delete it first`, Exit.ERROR);
 }
 
-async function ensureRole(context: Context, role: string, grants: readonly Grant[]): Promise<void> {
+async function ensureRole(context: Context, role: string, desired: readonly Permission[]): Promise<void> {
   const { client, call } = context;
   await client.call(rpcs.roleAdd, { name: role }, call).catch(ignoreErrorCode('RoleAlreadyExist'));
   const { perm: granted } = await client.call(rpcs.roleGet, { role }, call);
-  const desired = grants.map(toPermission);
   for (const perm of desired) {
     if (!isCoveredBy(perm, granted)) await client.call(rpcs.roleGrantPermission, { name: role, perm }, call);
   }

@@ -39,9 +39,13 @@ export function addUserCommands(program: Command, context: Context): void {
     .addHelpText(
       'after',
       `
+For an existing user or join pool, --preset adds the role. Without scope flags,
+the load-balancer preset keeps the scope of the user's renderer preset.
+
 Examples:
   $ rosterctl user add alice --interactive=false < password
-  $ rosterctl user add web-ci --preset publisher --prefix /config/web/`,
+  $ rosterctl user add web-ci --preset publisher --prefix /config/web/
+  $ rosterctl user add renderer --preset load-balancer`,
     )
     .action((args: string[], flags: AddFlags) => add(context, args, flags));
   user
