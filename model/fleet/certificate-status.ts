@@ -10,6 +10,7 @@ import {
 } from '../certificates/report.ts';
 import { compareCodeUnits, groupBy } from '../grouping.ts';
 import { isOneOf } from '../json.ts';
+import { toWildcard } from '../routes/route.ts';
 import { type LoadBalancer, listLoadBalancers, mayBelongTo } from './load-balancers.ts';
 import type { NodeStatus } from './node-status.ts';
 import type { ReportedFile } from './route-renderers.ts';
@@ -86,8 +87,6 @@ export function parseStoredSummary(key: string, value: string): StoredSummary | 
 const compareStates = (a: Pick<Finding, 'state'>, b: Pick<Finding, 'state'>): number =>
   CERTIFICATE_STATES.indexOf(a.state) - CERTIFICATE_STATES.indexOf(b.state);
 
-const toWildcard = (host: string): string => host.replace(/^[^.]+/, '*');
-
 /** Sorted by group and name. */
 export function buildCertificateStatuses(sources: CertificateSources): CertificateStatus[] {
   const balancers = listLoadBalancers(sources.files, sources.nodes).map((balancer) => ({
@@ -152,10 +151,8 @@ function explainAbsence({ report, doubt }: LoadBalancer, isStored: boolean, isUn
   if (report === undefined || doubt !== undefined) return { state: 'unconfirmed', detail: doubt };
   if (report.omitted > 0) return { state: 'unconfirmed', detail: 'the report is truncated' };
   if (isUnused) return { state: 'unused' };
-  if (isStored && report.access === 'denied')
-    return { state: 'unserved', detail: 'the renderer has no permission to read stored certificates' };
-  if (isStored && report.access === 'no-key-file')
-    return { state: 'unserved', detail: 'the renderer has no --secret-key-file' };
+  if (isStored && report.access === 'denied') return { state: 'unserved', detail: 'permission denied' };
+  if (isStored && report.access === 'no-key-file') return { state: 'unserved', detail: 'no key file' };
   return { state: 'unconfirmed', detail: 'the renderer does not report this name' };
 }
 
@@ -164,7 +161,12 @@ function mergeFindings(findings: readonly Finding[], total: number): Omit<Certif
   const findEarliest = (field: 'expiresMs' | 'retryAtMs'): number | undefined =>
     findings.flatMap((finding) => finding[field] ?? []).sort((a, b) => a - b)[0];
   const remarkable = sorted.filter(({ state, detail }) => detail !== undefined || !['valid', 'unused'].includes(state));
-  const alike = groupBy(remarkable, ({ state, detail }) => JSON.stringify([state, detail]));
+  // Only the issuer knows why an order failed, and its explanation applies to the others too.
+  const cause = sorted.find(({ retryAtMs, detail }) => retryAtMs !== undefined && detail !== undefined);
+  const explained = remarkable.map((each) =>
+    each.state === cause?.state ? { ...each, detail: each.detail ?? cause.detail } : each,
+  );
+  const alike = groupBy(explained, ({ state, detail }) => JSON.stringify([state, detail]));
   const details = [...alike.values()].flatMap((own): CertificateDetail | [] => {
     const [first] = own;
     const nodes = own.flatMap(({ node }) => node ?? []);

@@ -13,7 +13,7 @@ export interface LoadBalancer {
   readonly group: string | undefined;
   /** Undefined if its report is invalid, or from a version before 0.5.0. */
   readonly report: CertificateReport | undefined;
-  /** Why `report` is missing or may be out of date. Names the node. */
+  /** Why `report` is missing or may be out of date. */
   readonly doubt: string | undefined;
 }
 
@@ -26,13 +26,12 @@ export function listLoadBalancers(files: readonly ReportedFile[], nodes: readonl
       return [{ node, name: node, group: undefined, report: undefined, doubt: `a report from ${node} is invalid` }];
     return records.map(({ dest, resource, routing }) => {
       const report = routing?.certificates;
-      const outdated = `the renderer on ${node} does not report certificates; upgrade it to 0.5.0 or later`;
       return {
         node,
         name: records.length === 1 ? node : `${node}:${dest ?? resource}`,
         group: report?.group ?? DEFAULT_GROUP,
         report,
-        doubt: report === undefined ? outdated : findRendererDoubt(node, statuses.get(node)),
+        doubt: report === undefined ? 'the renderer is older than 0.5.0' : findRendererDoubt(node, statuses.get(node)),
       };
     });
   });
