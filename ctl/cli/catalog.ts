@@ -149,6 +149,11 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/services/route-command.ts')).addRouteCommand,
   },
   {
+    commands: { certificate: 'Imports, lists and deletes the certificates of load balancers' },
+    load: async () => (await import('../commands/certificates/command.ts')).addCertificateCommand,
+    yieldsAbbreviations: true,
+  },
+  {
     commands: { failing: 'Lists failing services and files with their errors' },
     load: async () => (await import('../commands/diagnose/failing.ts')).addFailingCommand,
   },

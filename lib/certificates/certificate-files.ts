@@ -5,8 +5,8 @@ import { decodeText } from '../../core/util/decode-text.ts';
 
 const FILE_BYTES_MAX = 1024 * 1024;
 
-/** Excludes mkcert's keys and the `ca.crt` of a Kubernetes secret. */
-const CERTIFICATE_FILE = /^(?!ca\.[^.]+$)(.+)(?<!-key)\.(pem|crt|cer|der|pfx|p12)$/i;
+/** Excludes mkcert's keys, lego's copy of the issuer, and the `ca.crt` of a Kubernetes secret. */
+const CERTIFICATE_FILE = /^(?!ca\.[^.]+$)(.+)(?<!-key|\.issuer)\.(pem|crt|cer|der|pfx|p12)$/i;
 /** Of the files with one name, only those with the lowest rank count. The others are what they were converted from. */
 const RANKS: Readonly<Record<string, number>> = { pem: 0, crt: 0, cer: 1, der: 2, pfx: 2, p12: 2 };
 const ACME_CHAIN = 'fullchain.cer';

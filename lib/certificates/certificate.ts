@@ -3,7 +3,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import { toErrorMessage } from '../host/log.ts';
 
-const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
+export const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 /** Debian's level, which rejects SHA-1 signatures and RSA keys under 2,048 bits. */
 const STRICT_CIPHERS = 'DEFAULT@SECLEVEL=2';
 

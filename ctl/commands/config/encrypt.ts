@@ -60,6 +60,8 @@ with 1 if a value cannot be decrypted or is managed by rosterctl apply; pipe the
 files of such values through config encrypt --renew. With -w json, prints
 {prefix, keys, failed, releases}.
 
+If load balancers use the key file, also run rosterctl certificate reencrypt.
+
 Example:
   $ rosterctl config reencrypt /config/web/ --secret-key-file team.key`;
 

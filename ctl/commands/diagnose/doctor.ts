@@ -12,6 +12,7 @@ import { CommandError, type Context } from '../../context/context.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { wrapText } from '../../output/wrap.ts';
 import { checkUpgradeReadiness, type Note } from './before-upgrade.ts';
+import { type CertificateChecks, checkCertificates } from './certificate-checks.ts';
 import { type ClusterReport, collectFindings, type EndpointReport } from './findings.ts';
 import { checkHosts } from './host-checks.ts';
 import { checkNodes } from './node-checks.ts';
@@ -40,7 +41,7 @@ export function addDoctorCommand(program: Command, context: Context): void {
     .option('--before-upgrade', 'also check that the cluster is ready for a rolling upgrade')
     .option(
       '--production',
-      'also require authentication, TLS, separate peer trust, compaction, a recent backup and an odd number of voters',
+      'also require authentication, TLS, separate peer trust, compaction, a recent backup, an odd number of voters, and valid certificates on the load balancers that use HTTPS',
     )
     .addHelpText(
       'after',
@@ -62,12 +63,15 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   const found: Note[] = [...collectFindings(examination), ...(upgrade ? checkUpgradeReadiness(examination) : [])];
   // If no member is readable, the findings above already explain the problem.
   const readable = examined.flatMap(({ endpoint, status, readError }) => (status && !readError ? endpoint : []));
+  let certificates: CertificateChecks | undefined;
   if (readable.length > 0) {
     found.push(...(await checkNodes(context)), ...(await checkRollouts(context)), ...(await checkTokens(context)));
     found.push(...(await checkTemplates(context)), ...(await checkHosts(context, readable)));
+    certificates = await checkCertificates(context);
+    found.push(...certificates.findings, ...(production ? certificates.productionNotes : []));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
-  const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];
+  const checklist = production ? checkProduction(examination, await readAuthStatus(context), certificates?.https) : [];
   if (format === 'json') context.print(JSON.stringify([...found, ...checklist]));
   else {
     const reached = new Set(examined.flatMap(({ status }) => status?.header?.member_id ?? []));

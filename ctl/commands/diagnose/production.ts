@@ -4,7 +4,7 @@ import { formatShortHexId } from '../../output/text.ts';
 import { HOUR_MS, type Note, SNAPSHOT_AGE_MS_MAX } from './before-upgrade.ts';
 import type { ClusterReport } from './findings.ts';
 
-interface CheckResult {
+export interface CheckResult {
   readonly result: 'pass' | 'fail' | 'unknown';
   readonly detail?: string;
 }
@@ -22,6 +22,7 @@ const CHECKS = {
   compaction: ['Automatic compaction', 'Set --auto-compaction-retention, for example to 24h.'],
   backup: ['Recent backup', 'Enable roster-backup.timer, or schedule rosterctl backup --report.'],
   voters: ['Odd number of voters, at least 3', 'Run three or five voting members.'],
+  https: ['HTTPS on the load balancers', 'Run rosterctl certificate list for the causes (docs/https.md).'],
 } as const;
 
 const UNKNOWN_RESULT: CheckResult = { result: 'unknown' };
@@ -32,6 +33,7 @@ const passIf = (condition: boolean): CheckResult => ({ result: condition ? 'pass
 export function checkProduction(
   examination: ClusterReport,
   isAuthEnabled: boolean | undefined,
+  https: CheckResult | undefined,
   nowMs: number = Date.now(),
 ): ChecklistItem[] {
   const settings = ['client_tls', 'peer_tls', 'peer_trust', 'compaction'] as const;
@@ -40,6 +42,7 @@ export function checkProduction(
     ...settings.map((setting) => toItem(setting, checkSetting(examination, setting))),
     toItem('backup', checkBackup(examination, nowMs)),
     toItem('voters', checkVoters(examination)),
+    ...(https === undefined ? [] : [toItem('https', https)]),
   ];
 }
 
@@ -57,7 +60,7 @@ function toItem(check: ChecklistItem['check'], { result, detail }: CheckResult):
     result,
     severity: result === 'pass' ? 'note' : 'wrong',
     text: detail === undefined ? title : `${title}: ${detail}`,
-    remedy: { pass: '', fail: remedy, unknown: UNKNOWN_REMEDY }[result],
+    remedy: { pass: '', fail: remedy, unknown: check === 'https' ? remedy : UNKNOWN_REMEDY }[result],
   };
 }
 

@@ -8,12 +8,12 @@ import { CommandError, type Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
 import { readRecords } from '../../queries/read-records.ts';
 import { applyChange, type ChangeFlags, createNodeDrainChange, RESUME_NODE_CHANGE } from './change.ts';
-import type { Target } from './write-overrides.ts';
 import { createNotFoundError, formatNameList, formatQuantity, isJson, quote } from './format.ts';
 import { type FleetView, type PrefixFlags, readFleet, resolveLayoutRoots } from './read-fleet.ts';
 import { warnIfLastHealthy } from './remaining.ts';
 import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachableSeconds } from './unreachable.ts';
+import type { Target } from './write-overrides.ts';
 
 export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
   const json = isJson(context);

@@ -1,6 +1,17 @@
 /** Reads what {@link buildRouteStatuses} needs. A route's status depends on all services, not only on its own. */
+import {
+  buildCertificateStatuses,
+  type CertificateSources,
+  type CertificateStatus,
+  createCertificateFinder,
+} from '../../../model/fleet/certificate-status.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
-import { buildRouteStatuses, mayHaveRoutes, type RouteStatus } from '../../../model/fleet/route-status.ts';
+import {
+  buildRouteStatuses,
+  isRouteProblem,
+  mayHaveRoutes,
+  type RouteStatus,
+} from '../../../model/fleet/route-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
@@ -8,8 +19,17 @@ import { buildView, type FleetReadScope, type FleetView, readSources, wasRead } 
 
 const listFiles = ({ records }: FleetView) => records.filter((part) => part.kind === 'file');
 
+export interface ListedRoute extends RouteStatus {
+  /** Omitted if no load balancer reports one for the host, or none accepts the route. */
+  readonly certificate?: CertificateStatus | undefined;
+}
+
+export function toCertificateSources(view: FleetView): CertificateSources {
+  return { files: listFiles(view), nodes: view.nodes, hasAllFiles: wasRead(view, PUBLISHED_PREFIX), nowMs: Date.now() };
+}
+
 /** `view` must be a read of all services in the default layouts. */
-export function listRoutes(view: FleetView, service?: string): RouteStatus[] {
+export function listRoutes(view: FleetView, service?: string): ListedRoute[] {
   const records = view.records.flatMap((part) =>
     part.kind !== 'instance' || part.record instanceof InvalidRecord
       ? []
@@ -17,11 +37,17 @@ export function listRoutes(view: FleetView, service?: string): RouteStatus[] {
   );
   const hasAllServices = DEFAULT_ROOTS.every((root) => wasRead(view, root));
   const hasAllFiles = wasRead(view, PUBLISHED_PREFIX);
-  return buildRouteStatuses({ ...view, records, files: listFiles(view), hasAllServices, hasAllFiles }, service);
+  const routes = buildRouteStatuses({ ...view, records, files: listFiles(view), hasAllServices, hasAllFiles }, service);
+  const findCertificate = createCertificateFinder(buildCertificateStatuses(toCertificateSources(view)));
+  return routes.map((status) =>
+    status.outcomes.every(({ state }) => isRouteProblem(state))
+      ? status
+      : { ...status, certificate: findCertificate(status.route) },
+  );
 }
 
 /** `view` is a read of the service `name`. The other services are read only if it has routes. */
-export async function readServiceRoutes(context: Context, view: FleetView, name: string): Promise<RouteStatus[]> {
+export async function readServiceRoutes(context: Context, view: FleetView, name: string): Promise<ListedRoute[]> {
   const service = view.services.find((each) => each.name === name) ?? { name, instances: [] };
   if (!mayHaveRoutes(service, listFiles(view))) return [];
   const scope: FleetReadScope = { required: [], optional: ['instances', 'failures', 'overrides', 'nodes', 'files'] };

@@ -1,4 +1,6 @@
 /** Prints routes for `route list` and `service get`. */
+import { isCertificateProblem } from '../../../model/certificates/report.ts';
+import { labelCertificateState } from '../../../model/fleet/certificate-status.ts';
 import {
   isRouteProblem,
   ROUTE_STATE_LABELS,
@@ -7,7 +9,9 @@ import {
 } from '../../../model/fleet/route-status.ts';
 import type { Context } from '../../context/context.ts';
 import { type Column, getTerminalWidth, printColumns, printText } from '../../output/columns.ts';
+import { certificateToJson } from './certificate-format.ts';
 import { formatNameList, quote } from './format.ts';
+import type { ListedRoute } from './read-routes.ts';
 
 /** The width that the gaps, HEALTHY and a wrapped STATUS need. */
 const RESERVED_WIDTH = 35;
@@ -25,6 +29,12 @@ function summarizeRoute({ outcomes, held }: RouteStatus): string {
   return [...outcomes.map(describeOutcome), ...(held > 0 ? [`${held} held`] : [])].join('; ');
 }
 
+function labelCertificate({ certificate }: ListedRoute): string | undefined {
+  if (certificate === undefined) return undefined;
+  const isShown = isCertificateProblem(certificate.state) || certificate.state === 'pending';
+  return isShown ? `certificate ${labelCertificateState(certificate)}` : undefined;
+}
+
 /** Keeps both ends, because routes often differ only in their paths. */
 function shorten(text: string, width: number): string {
   if (text.length <= width) return text;
@@ -33,7 +43,7 @@ function shorten(text: string, width: number): string {
 }
 
 /** One long route would widen every row, so a terminal shows it shortened, and in full below the table. */
-export function printRoutes(context: Context, routes: readonly RouteStatus[]): void {
+export function printRoutes(context: Context, routes: readonly ListedRoute[]): void {
   const width = Math.max(getTerminalWidth(context) - RESERVED_WIDTH, NAMES_WIDTH_MIN);
   const measure = (cell: (route: RouteStatus) => string) =>
     routes.reduce((max, each) => Math.max(max, cell(each).length), 0);
@@ -43,11 +53,11 @@ export function printRoutes(context: Context, routes: readonly RouteStatus[]): v
   );
   const serviceWidth = Math.min(longestService, Math.max(Math.floor(width / 3), width - measure(formatRouteText)));
   const routeWidth = width - serviceWidth;
-  const columns: Column<RouteStatus>[] = [
+  const columns: Column<ListedRoute>[] = [
     { title: 'ROUTE', cell: (route) => shorten(formatRouteText(route), routeWidth) },
     { title: 'SERVICE', cell: ({ service }) => shorten(service, serviceWidth) },
     { title: 'HEALTHY', cell: ({ healthy, total }) => `${healthy}/${total}` },
-    { title: 'STATUS', cell: summarizeRoute },
+    { title: 'STATUS', cell: (route) => [summarizeRoute(route), labelCertificate(route)].filter(Boolean).join('; ') },
   ];
   printColumns(context, columns, routes);
   const notes = routes.flatMap((route) => {
@@ -64,11 +74,13 @@ export function printRoutes(context: Context, routes: readonly RouteStatus[]): v
     .flatMap(({ state, reasons }) =>
       reasons.map((reason) => (state === 'unreported' ? reason : `${ROUTE_STATE_LABELS[state]}: ${reason}`)),
     );
+  if (routes.some(labelCertificate)) doubts.push('For details on the certificates, run: rosterctl certificate list');
   if (notes.length + doubts.length > 0) context.print('');
   for (const note of new Set([...notes, ...doubts])) printText(context, note);
 }
 
-export function routeToJson(status: RouteStatus): object {
+export function routeToJson(status: ListedRoute): object {
   const { route, service, healthy, total, held, outage, outcomes } = status;
-  return { route, service, healthy, total, held, status: summarizeRoute(status), outage, outcomes };
+  const certificate = status.certificate && certificateToJson(status.certificate);
+  return { route, service, healthy, total, held, status: summarizeRoute(status), outage, outcomes, certificate };
 }
