@@ -70,7 +70,7 @@ export interface CertificateStatus {
   readonly retryAtMs: number | undefined;
 }
 
-type Finding = Omit<CertificateEntry, 'name'> & { readonly node?: string };
+type Finding = Omit<CertificateEntry, 'name'> & { readonly node?: string; readonly isIssuer?: boolean };
 type IndexedBalancer = LoadBalancer & { readonly entries: ReadonlyMap<string, readonly CertificateEntry[]> };
 
 export const labelCertificateState = ({ state, source }: Pick<CertificateEntry, 'state' | 'source'>): string =>
@@ -126,7 +126,7 @@ function collectFindings(
   const findings = members.map((member, index): Finding => {
     const entry = listed[index];
     const finding = entry ? assessEntry(entry, member, nowMs) : explainAbsence(member, isStored, isUnused);
-    return { ...finding, node: member.name };
+    return { ...finding, node: member.name, isIssuer: member.report?.isIssuer === true && member.doubt === undefined };
   });
   if (!hasAllFiles) findings.push({ state: 'unconfirmed', detail: "the renderers' reports cannot all be read" });
   else if (members.length === 0)
@@ -156,17 +156,22 @@ function explainAbsence({ report, doubt }: LoadBalancer, isStored: boolean, isUn
   return { state: 'unconfirmed', detail: 'the renderer does not report this name' };
 }
 
+/** Only the issuer knows that an order has failed and why, but the others are waiting for the same certificate. */
+function shareOrderFailure(findings: readonly Finding[]): Finding[] {
+  const cause = findings.find(({ isIssuer, source, detail }) => isIssuer && source === 'acme' && detail !== undefined);
+  return findings.map((each) => {
+    if (cause === undefined || cause.state === 'unserved' || each.detail !== undefined) return each;
+    const isWaiting = cause.state === 'missing' && each.state === 'pending' && each.expiresMs === undefined;
+    return isWaiting || each.state === cause.state ? { ...each, state: cause.state, detail: cause.detail } : each;
+  });
+}
+
 function mergeFindings(findings: readonly Finding[], total: number): Omit<CertificateStatus, 'group' | 'name'> {
-  const sorted = findings.toSorted(compareStates);
+  const sorted = shareOrderFailure(findings).sort(compareStates);
   const findEarliest = (field: 'expiresMs' | 'retryAtMs'): number | undefined =>
     findings.flatMap((finding) => finding[field] ?? []).sort((a, b) => a - b)[0];
   const remarkable = sorted.filter(({ state, detail }) => detail !== undefined || !['valid', 'unused'].includes(state));
-  // Only the issuer knows why an order failed, and its explanation applies to the others too.
-  const cause = sorted.find(({ retryAtMs, detail }) => retryAtMs !== undefined && detail !== undefined);
-  const explained = remarkable.map((each) =>
-    each.state === cause?.state ? { ...each, detail: each.detail ?? cause.detail } : each,
-  );
-  const alike = groupBy(explained, ({ state, detail }) => JSON.stringify([state, detail]));
+  const alike = groupBy(remarkable, ({ state, detail }) => JSON.stringify([state, detail]));
   const details = [...alike.values()].flatMap((own): CertificateDetail | [] => {
     const [first] = own;
     const nodes = own.flatMap(({ node }) => node ?? []);

@@ -59,9 +59,10 @@ it('confirms nothing if some reports cannot be read', () => {
   expect(summarize(first, { hasAllFiles: false })).toEqual(['a.test 1/1 not confirmed']);
 });
 
-it("applies the issuer's explanation to the whole group", () => {
-  const entry = { name: 'a.test', state: 'missing', source: 'acme' } as const;
-  const issuer = second({ ...entry, detail: 'rate limited', retryAtMs: 5 });
+it.each(['missing', 'pending'] as const)("applies the issuer's explanation to a peer that reports %s", (state) => {
+  const entry = { name: 'a.test', state, source: 'acme' } as const;
+  const failed = { ...entry, state: 'missing', detail: 'rate limited', retryAtMs: 5 } as const;
+  const issuer = buildReportKeys('lb-2', { isIssuer: true, entries: [failed] });
   expect(build({ ...buildReportKeys('lb-1', { entries: [entry] }), ...issuer })).toMatchObject([
     { retryAtMs: 5, details: [{ state: 'missing', text: 'rate limited', nodes: [] }] },
   ]);

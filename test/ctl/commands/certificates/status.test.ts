@@ -43,7 +43,10 @@ function putTroubledGroup(): Promise<void> {
     expiresMs: Date.now() + 12.5 * DAY_MS,
   });
   const common = [valid('shop.example.com'), expiring];
-  return put(report('lb-1', { entries: [failed, ...common] }), report('lb-2', { entries: [missing, ...common] }));
+  return put(
+    report('lb-1', { isIssuer: true, entries: [failed, ...common] }),
+    report('lb-2', { entries: [missing, ...common] }),
+  );
 }
 
 it('lists the certificates of a group', async () => {
