@@ -25,7 +25,8 @@ export function runWithCpuLimit<T>(work: () => T, limitMs: number): { result: T;
   const { script, globals } = runner;
   // The margin lets an idle host decide in one attempt.
   for (let timeout = Math.ceil(limitMs * 1.25); ; timeout *= 2) {
-    let readTimer = (): number => 0;
+    // Node.js loads `performance` on first use, and leaves it undefined for good if the timeout interrupts that.
+    let readTimer = startCpuTimer();
     globals.work = () => {
       readTimer = startCpuTimer();
       return { result: work(), cpuMs: readTimer() };
