@@ -40,3 +40,6 @@ export const isStringList = (value: unknown): value is string[] => Array.isArray
 
 export const isRecordOf = (value: unknown, isItem: (item: unknown) => boolean): boolean =>
   isObject(value) && Object.values(value).every(isItem);
+
+/** Within the range of `Date`. */
+export const isTime = (value: unknown): value is number => typeof value === 'number' && Math.abs(value) <= 8.64e15;

@@ -1,5 +1,5 @@
 /** What a renderer publishes about a file that uses `routes`, so that others can compute the table that it serves. */
-import { type CertificateReport, isCertificateReport } from './certificates/report.ts';
+import { type CertificateReport, isCertificateReport } from './certificate-report.ts';
 import { isObject, isOptionalString, isRecordOf, isString, isStringList } from './json.ts';
 
 /** Limit on the entries of each list in a report. */

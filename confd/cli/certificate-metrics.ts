@@ -1,7 +1,7 @@
 /** The renderer's certificate metrics. Hosts are not labels, because any service can declare thousands. */
 import { Gauge, type Registry } from 'prom-client';
-import { CERTIFICATE_STATES } from '../../model/certificates/report.ts';
-import type { CertificateStatus } from '../routes/certificates/site-certificates.ts';
+import { CERTIFICATE_STATES } from '../../model/certificate-report.ts';
+import type { CertificateStatus } from '../routes/https/site-certificates.ts';
 
 export function addCertificateMetrics(registry: Registry, read: () => CertificateStatus | undefined): void {
   const registers = [registry];

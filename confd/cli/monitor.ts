@@ -12,7 +12,7 @@ import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
-import type { CertificateStatus } from '../routes/certificates/site-certificates.ts';
+import type { CertificateStatus } from '../routes/https/site-certificates.ts';
 import { addCertificateMetrics } from './certificate-metrics.ts';
 import { parseListenFlag } from './settings.ts';
 

@@ -2,10 +2,10 @@
 import { stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Logger } from '../../lib/host/log.ts';
+import { ProblemLog } from '../../lib/host/problem-log.ts';
 import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { REPORTED_ITEMS_MAX, type RoutingReport, type UnservedHost } from '../../model/routing-report.ts';
-import { ProblemLog } from '../routes/problem-log.ts';
 import type { Refusals } from '../routes/refusals.ts';
 import type { RouteCatalog } from '../routes/route-catalog.ts';
 import type { EngineSetting } from '../templates/engine-choice.ts';

@@ -36,7 +36,7 @@ import {
 import { findRolloutBypassingEdit } from '../resources/paced-edits.ts';
 import type { TemplateFlag } from '../resources/template-flag.ts';
 import type { Resource, TemplateResource } from '../resources/template-resource.ts';
-import type { CertificateStatus } from '../routes/certificates/site-certificates.ts';
+import type { CertificateStatus } from '../routes/https/site-certificates.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { toDependencyKey } from '../services/service-reader.ts';
 import { StagedFileCleaner } from '../targets/stale-stages.ts';

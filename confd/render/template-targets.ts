@@ -3,13 +3,13 @@
  * removes targets as the names change, and enforces key limits.
  */
 
+import { ProblemLog } from '../../lib/host/problem-log.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { Reader, type Reads } from '../keys/reader.ts';
 import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { expandDest, listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
-import { ProblemLog } from '../routes/problem-log.ts';
 import { type Refusals, toRefusedRoutes } from '../routes/refusals.ts';
 import type { RouteCatalog } from '../routes/route-catalog.ts';
 import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts';

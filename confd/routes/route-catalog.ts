@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import type { CertificateSet, RoutedSite } from '../../lib/go-template/routes.ts';
 import type { Logger } from '../../lib/host/log.ts';
+import { ProblemLog } from '../../lib/host/problem-log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import {
@@ -16,8 +17,7 @@ import { formatRoute, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
 import { arrangeSites } from '../../model/routes/sites.ts';
 import { buildRouteTable, type RouteTable } from '../../model/routes/table.ts';
 import { REPORTED_ITEMS_MAX, type RoutePolicy, type RoutingReport } from '../../model/routing-report.ts';
-import { type HttpsOptions, SiteCertificates } from './certificates/site-certificates.ts';
-import { ProblemLog } from './problem-log.ts';
+import { type HttpsOptions, SiteCertificates } from './https/site-certificates.ts';
 import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';

@@ -4,6 +4,7 @@
  */
 import { request } from 'node:http';
 import type { Logger } from '../../lib/host/log.ts';
+import { ProblemLog } from '../../lib/host/problem-log.ts';
 import { REPORTED_ITEMS_MAX, type UnservedHost } from '../../model/routing-report.ts';
 import {
   describeUnreachable,
@@ -12,8 +13,7 @@ import {
   type ProbeFailure,
   type ProbeTiming,
   toProbedName,
-} from './host-probe.ts';
-import { ProblemLog } from './problem-log.ts';
+} from './probing/host-probe.ts';
 
 /** The templates answer an OPTIONS request from 127.0.0.1 that has this header with the site's digest. */
 export const PROBE_HEADER = 'X-Roster-Probe';

@@ -1,6 +1,6 @@
 /** A certificate's state and expiry, and the causes of any problem. */
 import type { JSX } from 'preact';
-import type { CertificateState } from '../../model/certificates/report.ts';
+import type { CertificateState } from '../../model/certificate-report.ts';
 import type { CertificateStatus } from '../../model/fleet/certificate-status.ts';
 import { Icon, type Shape } from '../components/icon.tsx';
 import { escapeInvisible } from '../store/bytes.ts';

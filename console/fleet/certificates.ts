@@ -1,6 +1,6 @@
 /** The certificates that the renderers report, and their problems. */
 import { computed } from '@preact/signals';
-import { PROBLEM_STATES } from '../../model/certificates/report.ts';
+import { PROBLEM_STATES } from '../../model/certificate-report.ts';
 import {
   buildCertificateStatuses,
   type CertificateDetail,

@@ -1,5 +1,5 @@
 /** The contents of a group's records. They are encrypted and authenticated, so only holders of the key file write them. */
-import { isObject, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
+import { isObject, isString, isStringList, isTime, parseObjectOrEmpty } from '../json.ts';
 import { isPathOf, type RecordKind, type RecordPath } from './record-keys.ts';
 import type { Register } from './register.ts';
 import type { Validity } from './validity.ts';
@@ -113,6 +113,3 @@ export function parseEnvelope(text: string): Envelope | undefined {
 
 const isSummary = (value: unknown): value is CertificateSummary =>
   isObject(value) && isStringList(value.names) && [value.validFromMs, value.validToMs].every(isTime);
-
-/** Within the range of `Date`. */
-export const isTime = (value: unknown): value is number => typeof value === 'number' && Math.abs(value) <= 8.64e15;

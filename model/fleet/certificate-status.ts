@@ -1,13 +1,14 @@
 /** The operator's view of certificates: what the load balancers of each group report. Shown by the CLI and the console. */
-import { isPathOf, parseRecordKey } from '../certificates/record-keys.ts';
-import { type CertificateSummary, parseEnvelope } from '../certificates/records.ts';
+
 import {
   CERTIFICATE_STATES,
   type CertificateEntry,
   type CertificateSource,
   type CertificateState,
   isCertificateProblem,
-} from '../certificates/report.ts';
+} from '../certificate-report.ts';
+import { isPathOf, parseRecordKey } from '../certificates/record-keys.ts';
+import { type CertificateSummary, parseEnvelope } from '../certificates/records.ts';
 import { compareCodeUnits, groupBy } from '../grouping.ts';
 import { isOneOf } from '../json.ts';
 import { toWildcard } from '../routes/route.ts';

@@ -1,6 +1,7 @@
 /** The renderers that serve routes, and what is known about their certificates. */
+
+import type { CertificateReport } from '../certificate-report.ts';
 import { DEFAULT_GROUP } from '../certificates/record-keys.ts';
-import type { CertificateReport } from '../certificates/report.ts';
 import { compareNames, groupBy } from '../grouping.ts';
 import type { NodeStatus } from './node-status.ts';
 import { findRendererDoubt, type ReportedFile } from './route-renderers.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { CertificateEntry } from '../../model/certificates/report.ts';
+import type { CertificateEntry } from '../../model/certificate-report.ts';
 import { formatPublishedKey } from '../../model/renderer-report.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { FakeEngine } from '../registrator/sources/docker/fake-engine.ts';

@@ -2,7 +2,7 @@
  * The data with which a proxy answers HTTP-01 challenges. The answer is the token and the account's thumbprint, so it needs
  * neither a reload nor a running renderer, and only the holder of the account's key can use it.
  */
-import type { Challenge } from '../../routes/certificates/site-certificates.ts';
+import type { Challenge } from '../../routes/https/site-certificates.ts';
 import { escapeDots } from '../../routes/site-view.ts';
 import { ACME_PATH } from './setup.ts';
 

@@ -11,8 +11,8 @@ import { listCertificateFiles, readCertificateText } from '../../../lib/certific
 import type { CertificateSet } from '../../../lib/go-template/routes.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
 import { replaceFile } from '../../../lib/host/replace-file.ts';
+import type { CertificateSource } from '../../../model/certificate-report.ts';
 import { isPathOf, type RecordPath } from '../../../model/certificates/record-keys.ts';
-import type { CertificateSource } from '../../../model/certificates/report.ts';
 import type { Validity } from '../../../model/certificates/validity.ts';
 import { append } from '../../../model/grouping.ts';
 import { toWildcard } from '../../../model/routes/route.ts';

@@ -13,6 +13,7 @@ import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
 import { toErrorMessage } from '../../../lib/host/log.ts';
 import { Notifier } from '../../../lib/host/notifier.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import type { StoreAccess } from '../../../model/certificate-report.ts';
 import {
   formatGroupPrefix,
   isPathOf,
@@ -20,7 +21,6 @@ import {
   type RecordPath,
 } from '../../../model/certificates/record-keys.ts';
 import type { GroupRecord } from '../../../model/certificates/records.ts';
-import type { StoreAccess } from '../../../model/certificates/report.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import type { Change, Replica, StoredRecord } from './replica.ts';
 

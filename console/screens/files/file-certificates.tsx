@@ -1,6 +1,6 @@
 /** The certificates of the proxy that a file configures, with problems first. */
 import type { JSX } from 'preact';
-import { CERTIFICATE_STATES, isCertificateProblem } from '../../../model/certificates/report.ts';
+import { CERTIFICATE_STATES, isCertificateProblem } from '../../../model/certificate-report.ts';
 import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
 import { listFileCertificates } from '../../fleet/certificates.ts';
 import type { RenderedFile } from '../../fleet/files.ts';

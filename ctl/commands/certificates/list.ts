@@ -3,8 +3,8 @@ import { ignoreDenial } from '../../../client/kv/denial.ts';
 import { decodeText, prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { REPORTED_CERTIFICATES_MAX } from '../../../model/certificate-report.ts';
 import { CERTIFICATES_PREFIX, DEFAULT_GROUP, formatGroupPrefix } from '../../../model/certificates/record-keys.ts';
-import { REPORTED_CERTIFICATES_MAX } from '../../../model/certificates/report.ts';
 import {
   buildCertificateStatuses,
   type CertificateStatus,

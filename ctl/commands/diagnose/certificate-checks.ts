@@ -2,8 +2,8 @@
 import { ignoreDenial } from '../../../client/kv/denial.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { RosterError } from '../../../core/errors.ts';
+import { type CertificateEntry, isCertificateProblem } from '../../../model/certificate-report.ts';
 import { formatGroupPrefix } from '../../../model/certificates/record-keys.ts';
-import { type CertificateEntry, isCertificateProblem } from '../../../model/certificates/report.ts';
 import type { CertificateSources } from '../../../model/fleet/certificate-status.ts';
 import { type LoadBalancer, listLoadBalancers } from '../../../model/fleet/load-balancers.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';

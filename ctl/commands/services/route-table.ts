@@ -1,5 +1,5 @@
 /** Prints routes for `route list` and `service get`. */
-import { isCertificateProblem } from '../../../model/certificates/report.ts';
+import { isCertificateProblem } from '../../../model/certificate-report.ts';
 import { labelCertificateState } from '../../../model/fleet/certificate-status.ts';
 import {
   isRouteProblem,

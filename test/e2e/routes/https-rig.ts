@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { SecretKeys } from '../../../client/secrets/secret-keys.ts';
-import type { CertificateReport } from '../../../model/certificates/report.ts';
+import type { CertificateReport } from '../../../model/certificate-report.ts';
 import { type Pebble, type PebbleOptions, startPebble } from '../../support/pebble.ts';
 import { Balancer, until as poll } from './balancer.ts';
 import type { Build } from './builds.ts';
@@ -53,7 +53,9 @@ export class HttpsRig {
   }
 
   async start(flags: readonly string[] = [], keepState = false): Promise<void> {
-    await Promise.all(this.balancers.map((each) => each.start([`--secret-key-file=${this.keyFile}`, ...flags], keepState)));
+    await Promise.all(
+      this.balancers.map((each) => each.start([`--secret-key-file=${this.keyFile}`, ...flags], keepState)),
+    );
   }
 
   async close(): Promise<void> {
@@ -75,7 +77,13 @@ export async function readStates(balancer: Balancer): Promise<Record<string, str
 
 /** Verifies the certificate only if `ca` is given. */
 export async function handshake({ httpsPort }: Balancer, servername: string, ca?: string): Promise<X509Certificate> {
-  const socket = connectTls({ host: '127.0.0.1', port: httpsPort, servername, ca, rejectUnauthorized: ca !== undefined });
+  const socket = connectTls({
+    host: '127.0.0.1',
+    port: httpsPort,
+    servername,
+    ca,
+    rejectUnauthorized: ca !== undefined,
+  });
   try {
     await once(socket, 'secureConnect');
     return socket.getPeerX509Certificate()!;

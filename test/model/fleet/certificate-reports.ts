@@ -1,5 +1,5 @@
 /** Builds the reports of load balancers. */
-import type { CertificateEntry, CertificateReport } from '../../../model/certificates/report.ts';
+import type { CertificateEntry, CertificateReport } from '../../../model/certificate-report.ts';
 import { formatPublishedKey, type PublishedTemplate } from '../../../model/renderer-report.ts';
 import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
 import type { Keys } from './keys.ts';

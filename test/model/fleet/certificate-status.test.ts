@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { CertificateEntry, CertificateState } from '../../../model/certificates/report.ts';
+import type { CertificateEntry, CertificateState } from '../../../model/certificate-report.ts';
 import {
   buildCertificateStatuses,
   type CertificateSources,

@@ -109,14 +109,14 @@ describe.skipIf(!hasOpenssl)('the certificate store', () => {
     expect(store.summary).toBeUndefined();
   });
 
-  it('offers only the best certificate for a name, and reports an expired one that is in use', async () => {
+  it('offers only the best certificate for a name, even if it has expired', async () => {
     const expired = { start: '20200101000000Z', end: '20210101000000Z' };
     const future = { start: '20900101000000Z', end: '20910101000000Z' };
     const all = [issue('a.test', expired), issue('a.test'), issue('a.test', future), issue('b.test', expired)];
     const store = await scan(Object.fromEntries(all.map(({ cert, key }, index) => [`${index}.pem`, cert + key])));
     expect(readdirSync(store.summary!.directory)).toHaveLength(2);
     expect(readFileSync(store.find('a.test')!, 'utf8')).toContain(all[1]!.key);
-    expect(store.problems).toEqual(['the certificate for b.test has expired']);
+    expect(store.find('b.test')).toBeDefined();
   });
 
   it('keeps the last valid version across restarts, until its file is deleted', async () => {

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import type { ChecklistItem } from '../../../../ctl/commands/diagnose/production.ts';
+import type { CertificateEntry } from '../../../../model/certificate-report.ts';
 import { formatGroupPrefix } from '../../../../model/certificates/record-keys.ts';
 import { formatEnvelope } from '../../../../model/certificates/records.ts';
-import type { CertificateEntry } from '../../../../model/certificates/report.ts';
 import { buildReportKeys as report, buildValidEntry as valid } from '../../../model/fleet/certificate-reports.ts';
 import { buildInstanceKeys, buildProcessKeys, type Keys } from '../../../model/fleet/keys.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';

@@ -4,6 +4,7 @@ import type { X509Certificate } from 'node:crypto';
 import { addAbortSignal } from 'node:stream';
 import { connect } from 'node:tls';
 import type { Validity } from '../../../model/certificates/validity.ts';
+import { digest } from '../certificates/certificate-store.ts';
 import {
   describeUnreachable,
   HostProbe,
@@ -11,8 +12,7 @@ import {
   type ProbeFailure,
   type ProbeTiming,
   toProbedName,
-} from '../host-probe.ts';
-import { digest } from './certificate-store.ts';
+} from './host-probe.ts';
 
 /** The answer for a host whose certificate Caddy manages. */
 export const ANY_CERTIFICATE = '*';

@@ -4,11 +4,11 @@ import {
   type CertificateEntry,
   type CertificateSource,
   type CertificateState,
-} from '../../../model/certificates/report.ts';
+} from '../../../model/certificate-report.ts';
 import { DAY_MS, findOverdueTime, type Validity } from '../../../model/certificates/validity.ts';
 import { compareCodeUnits } from '../../../model/grouping.ts';
-import type { ProbeState } from '../host-probe.ts';
 import type { Obstacle } from '../issuer/issuer.ts';
+import type { ProbeState } from '../probing/host-probe.ts';
 
 /** With more failing hosts, their retry times would rewrite the report all the time. */
 const RETRY_TIMES_MAX = 20;

@@ -1,5 +1,5 @@
 /** Logs each problem once, when it first appears. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from './log.ts';
 
 /** Limit on the problems logged per update. */
 const LOGGED_MAX = 100;

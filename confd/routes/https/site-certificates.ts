@@ -4,19 +4,19 @@ import type { EtcdClient } from '../../../client/kv/api.ts';
 import type { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import { type CertificateEntry, REPORTED_CERTIFICATES_MAX } from '../../../model/certificate-report.ts';
 import { ACCOUNT_PATH, DEFAULT_GROUP, formatGroupPrefix } from '../../../model/certificates/record-keys.ts';
-import { type CertificateEntry, REPORTED_CERTIFICATES_MAX } from '../../../model/certificates/report.ts';
 import type { Claim } from '../../../model/routes/claims.ts';
 import { isPlaceholder } from '../../../model/routes/table.ts';
 import { REPORTED_ITEMS_MAX, type RoutingReport } from '../../../model/routing-report.ts';
+import { CertificateStore } from '../certificates/certificate-store.ts';
+import { CertificateGroup } from '../certificates/group.ts';
+import { Replica } from '../certificates/replica.ts';
+import { ReplicaFiles } from '../certificates/replica-files.ts';
+import type { HttpsSettings } from '../certificates/settings.ts';
 import type { Candidate } from '../issuer/candidate.ts';
 import type { RoutedHost } from '../issuer/issuer.ts';
-import { CertificateStore } from './certificate-store.ts';
-import { CertificateGroup } from './group.ts';
 import { CertificateMonitor, type ServingProxy } from './monitor.ts';
-import { Replica } from './replica.ts';
-import { ReplicaFiles } from './replica-files.ts';
-import type { HttpsSettings } from './settings.ts';
 
 /** Polling notices renewals behind symbolic links, and lets the certificates of one interval share a reload. */
 export const SCAN_INTERVAL_MS = 5_000;
@@ -87,7 +87,10 @@ export class SiteCertificates {
     this.store = new CertificateStore({ source, copies: join(stateDir, 'certificates') }, isPreview);
     this.#files = new ReplicaFiles(join(stateDir, 'certificate-groups', settings.group));
     this.#monitor = new CertificateMonitor({
-      ...{ settings, log, store: this.store, hasDirectory: source !== undefined },
+      settings,
+      log,
+      store: this.store,
+      hasDirectory: source !== undefined,
       isProbing: listener.isServed !== undefined,
       onProbe: () => this.requestReview(),
     });
@@ -172,7 +175,11 @@ export class SiteCertificates {
     // Loaded on demand, because the X.509 library is slow to import.
     const { Candidate } = await import('../issuer/candidate.ts');
     this.#candidate = new Candidate({
-      ...{ settings, client, group, node, log: this.#log },
+      settings,
+      client,
+      group,
+      node,
+      log: this.#log,
       readHosts: () => this.#routedHosts,
       answersChallenge: (host) => this.#answersChallenge(host),
     });

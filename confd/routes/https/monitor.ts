@@ -1,15 +1,16 @@
 /** Finds out which certificate each routed host really has, and reports what is wrong. */
 import type { Logger } from '../../../lib/host/log.ts';
-import type { CertificateEntry } from '../../../model/certificates/report.ts';
+import { ProblemLog } from '../../../lib/host/problem-log.ts';
+import type { CertificateEntry } from '../../../model/certificate-report.ts';
+import { append } from '../../../model/grouping.ts';
 import { isInDomains } from '../../../model/routes/policy.ts';
 import { isWildcard, toWildcard } from '../../../model/routes/route.ts';
+import type { CertificateStore } from '../certificates/certificate-store.ts';
+import type { HttpsSettings } from '../certificates/settings.ts';
 import type { Candidate } from '../issuer/candidate.ts';
 import { isOrderable, type Obstacle } from '../issuer/issuer.ts';
-import { ProblemLog } from '../problem-log.ts';
-import type { CertificateStore } from './certificate-store.ts';
+import { ANY_CERTIFICATE, HandshakeProbe, identifyLeaf } from '../probing/handshake-probe.ts';
 import { describeProblem, type HostFacts, judgeHost, mergeEntries } from './entries.ts';
-import { ANY_CERTIFICATE, HandshakeProbe, identifyLeaf } from './handshake-probe.ts';
-import type { HttpsSettings } from './settings.ts';
 
 /** A host that has waited this long for the issuer counts as missing, even if nobody has reported a failure. */
 const PENDING_MS_MAX = 120_000;
@@ -98,11 +99,14 @@ export class CertificateMonitor {
       void this.close();
       this.#probe = { port: proxy.httpsPort, probe: new HandshakeProbe(proxy.httpsPort, () => this.#deps.onProbe()) };
     }
+    const leaves = new Map<string, string[]>();
+    for (const { names, pem } of proxy.managesCertificates ? store.copies.values() : [])
+      for (const name of names) append(leaves, name, identifyLeaf(pem));
     const listAnswers = (host: string): string[] => {
       const chosen = store.copies.get(store.find(host) ?? '');
+      if (!proxy.managesCertificates) return chosen ? [identifyLeaf(chosen.pem)] : [];
       // Caddy chooses for itself among the certificates that match a host.
-      if (proxy.managesCertificates) return [ANY_CERTIFICATE, ...(chosen ? [identifyLeaf(chosen.pem)] : [])];
-      return chosen ? [identifyLeaf(chosen.pem)] : [];
+      return chosen ? [host, toWildcard(host)].flatMap((name) => leaves.get(name) ?? []) : [ANY_CERTIFICATE];
     };
     const answers = hosts.map((host) => [host, listAnswers(host)] as const).filter(([, own]) => own.length > 0);
     this.#probe.probe.update(new Map(answers));
@@ -112,8 +116,8 @@ export class CertificateMonitor {
   #gatherFacts(host: string, handshakes: HandshakeProbe | undefined, { proxy, candidate }: Surroundings): HostFacts {
     const { settings, store } = this.#deps;
     const own = store.copies.get(store.find(host) ?? '');
-    const seen = own === undefined ? handshakes?.findValidity(host) : undefined;
-    const certificate = own ?? (seen && { ...seen, source: 'caddy' as const });
+    const validity = handshakes?.findValidity(host) ?? own;
+    const certificate = validity && { ...validity, source: own?.source ?? 'caddy' };
     const isOrdered = settings.acme !== undefined && isOrderable(host, settings.acme.domains);
     const provider = isOrdered ? 'acme' : proxy?.managesCertificates ? 'caddy' : undefined;
     const probe = handshakes?.getState(host);

@@ -1,6 +1,5 @@
 /** What a renderer publishes about the certificates of its proxy. */
-import { isIntegerUpTo, isObject, isOptionalString, isString } from '../json.ts';
-import { isTime } from './records.ts';
+import { isIntegerUpTo, isObject, isOptionalString, isString, isTime } from './json.ts';
 
 /** Limit on the entries of a report, which lists those with problems first. */
 export const REPORTED_CERTIFICATES_MAX = 500;
