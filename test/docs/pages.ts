@@ -44,6 +44,11 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
     startsWith: `roster init renderer --proxy haproxy ${flag}`,
     reason: 'test/server/programs/init/proxy.test.ts runs init, and test/e2e/routes/options.test.ts the proxies',
   })),
+  {
+    page: 'docs/https.md',
+    startsWith: 'roster init renderer',
+    reason: 'test/docs/production.test.ts runs init, and test/e2e/routes/acme.test.ts the proxies',
+  },
   { page: 'docs/start.md', startsWith: 'mkdir ~/shop', reason: 'test/e2e/install.test.ts runs it' },
 ];
 

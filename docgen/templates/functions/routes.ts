@@ -22,7 +22,7 @@ export const ROUTES: FunctionGroup = {
     certificates: {
       parameters: '',
       returns: 'object',
-      description: `Describes the validated copies of the certificates in \`--certificate-dir\`, or returns an empty
+      description: `Describes the validated copies of the certificates in \`--certificate-dir\` and the store, or returns an empty
         value if there are none. \`.Directory\` contains one PEM file, with the key, for each. \`.Digest\` changes when
         any of them does; print it, so that a renewal reloads the proxy. Handlebars has \`directory\` and \`digest\`.`,
       example: inEach(

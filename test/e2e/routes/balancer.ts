@@ -41,7 +41,7 @@ export class Balancer {
   httpPort!: number;
   httpsPort!: number;
   client!: Client;
-  store!: RunningRoster;
+  store!: Pick<RunningRoster, 'endpoint' | 'stop'>;
   log = '';
   /** Additional environment variables for the next renderer. */
   environment: NodeJS.ProcessEnv = {};
@@ -81,7 +81,7 @@ export class Balancer {
   }
 
   /** Several balancers can share a store, which the caller then stops. */
-  async open(shared?: RunningRoster): Promise<void> {
+  async open(shared?: Balancer['store']): Promise<void> {
     this.directory = await mkdtemp(join(tmpdir(), 'roster-routes-'));
     await mkdir(this.certificateDir);
     await mkdir(join(this.directory, 'bin'));

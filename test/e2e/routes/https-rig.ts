@@ -14,6 +14,8 @@ import type { Build } from './builds.ts';
 /** Handshakes are too expensive to repeat at the usual interval. */
 export const until = <T>(assertion: () => T | Promise<T>): Promise<T> => poll(assertion, 250);
 
+type RigOptions = Partial<PebbleOptions> & { readonly store?: Balancer['store'] };
+
 export class HttpsRig {
   readonly balancers: readonly [Balancer, Balancer];
   readonly keyText = SecretKeys.generateKeyLine('k1');
@@ -42,9 +44,10 @@ export class HttpsRig {
     return [...Object.entries(flags).map(([name, value]) => `--acme-${name}=${value}`), '--acme-skip-check'];
   }
 
-  async open(pebble?: string, options: Partial<PebbleOptions> = {}): Promise<void> {
+  /** Starts Pebble only if its program is given. The caller stops its own `store`. */
+  async open(pebble?: string, { store, ...options }: RigOptions = {}): Promise<void> {
     const [first, second] = this.balancers;
-    await first.open();
+    await first.open(store);
     await second.open(first.store);
     await writeFile(this.keyFile, this.keyText, { mode: 0o600 });
     if (pebble === undefined) return;
