@@ -41,7 +41,7 @@ export class Balancer {
   httpPort!: number;
   httpsPort!: number;
   client!: Client;
-  store!: Pick<RunningRoster, 'endpoint' | 'stop'>;
+  store!: RunningRoster;
   log = '';
   /** Additional environment variables for the next renderer. */
   environment: NodeJS.ProcessEnv = {};
@@ -81,7 +81,7 @@ export class Balancer {
   }
 
   /** Several balancers can share a store, which the caller then stops. */
-  async open(shared?: Balancer['store']): Promise<void> {
+  async open(shared?: RunningRoster): Promise<void> {
     this.directory = await mkdtemp(join(tmpdir(), 'roster-routes-'));
     await mkdir(this.certificateDir);
     await mkdir(join(this.directory, 'bin'));

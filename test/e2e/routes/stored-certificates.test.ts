@@ -13,7 +13,6 @@ import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-autho
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { rosterctlMain } from '../../support/roster.ts';
-import type { Balancer } from './balancer.ts';
 import { type Build, DEBIAN_BUILDS, selectBuilds } from './builds.ts';
 import { HttpsRig, handshake, readStates, until } from './https-rig.ts';
 
@@ -28,7 +27,7 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
     return { pem: cert + key, serial: new X509Certificate(cert).serialNumber };
   };
 
-  async function open(build: Build, context: TestContext, store?: Balancer['store']) {
+  async function open(build: Build, context: TestContext, store?: { endpoint: string }) {
     if (build.program === undefined) context.skip();
     const rig = new HttpsRig(build);
     context.onTestFinished(() => rig.close());
