@@ -59,6 +59,7 @@ export interface NodeReporterOptions {
 export interface ReportSources {
   readonly services?: () => NodeRecord['services'];
   readonly uses?: () => NodeRecord['uses'];
+  readonly certificateGroup?: () => NodeRecord['certificateGroup'];
   readonly reads?: () => NodeRecord['reads'];
   readonly holds?: () => NodeRecord['holds'];
   readonly problems?: () => NodeRecord['problems'];
@@ -207,6 +208,7 @@ export class NodeReporter extends ManagedKeys {
       instances: Object.values(counts).reduce((sum, count) => sum + count, 0),
       services: counts,
       uses: uses(),
+      certificateGroup: this.#sources.certificateGroup?.(),
       reads: { ...this.#sources.reads?.(), ...this.#options.reads },
       stale: isPersistent ? stale : [],
       holds: holds(),

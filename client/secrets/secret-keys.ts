@@ -61,6 +61,11 @@ export class SecretKeys {
     return new SecretKeys(file, lines);
   }
 
+  /** Stands in for a key file that cannot be read. It decrypts nothing, and leaves nothing encrypted either. */
+  static none(file: string): SecretKeys {
+    return new SecretKeys(file, { keys: new Map(), spring: undefined });
+  }
+
   /** Returns the key file contents with a new key prepended. */
   static withNewKey(text: string, file: string, name: string): string {
     if (parseKeyFile(text, file).keys.has(name)) {
@@ -108,7 +113,7 @@ export class SecretKeys {
   decrypt(text: string, onDecrypted?: (secret: string) => void): string {
     return text.replace(ENCRYPTED_PATTERN, (whole, name: string, data: string, hex: string | undefined) => {
       // Without the Spring password, leave the value for the application to decrypt.
-      if (hex !== undefined && this.#spring === undefined) return whole;
+      if (hex !== undefined && this.#spring === undefined && this.#keys.size > 0) return whole;
       const secret = hex === undefined ? this.#decrypt(name, data) : this.#decryptSpring(hex);
       onDecrypted?.(secret);
       return secret;

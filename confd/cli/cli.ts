@@ -17,6 +17,7 @@ import { PROXY_STOP_SIGNALS, StandaloneProxy } from '../proxies/standalone.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
+import { ReplicaFiles } from '../routes/certificates/replica-files.ts';
 import { checkConfiguration } from './check-configuration.ts';
 import type { Monitor } from './monitor.ts';
 import { type BackendDeps, type OpenedBackends, openBackends } from './open-backends.ts';
@@ -97,7 +98,10 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
     // Started first, because finding the store can take indefinitely.
     if (!isPreview) await proxy?.start(settings.stateDir, environment, openLog(settings, io), signal);
-    return await runSessions(await openSession(settings, limitMs, signal, io), argv, signal, io, { children, proxy });
+    return await runSessions(await openSession(settings, limitMs, signal, io, true), argv, signal, io, {
+      children,
+      proxy,
+    });
   } catch (error) {
     if (error instanceof UsageError) {
       printError(`roster confd: ${error.message}\nRun roster confd --help for a list of flags.\n`);
@@ -116,10 +120,18 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
  * Opens the log and the backends, retrying transient failures for up to `limitMs`. Rejects with a {@link UsageError} or
  * a {@link BackendError}.
  */
-async function openSession(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
+async function openSession(
+  settings: Settings,
+  limitMs: number,
+  signal: AbortSignal,
+  io: ConfdIo,
+  isFirst = false,
+): Promise<Session> {
   const log = openLog(settings, io);
-  const keyFile = await readKeyFile(settings, log);
-  checkAcmeCaFile(settings);
+  // A load balancer that has stored certificates must keep serving them, so it only reports these files.
+  const hasCopies = !settings.onetime && isFirst && new ReplicaFiles(settings.stateDir, settings.https.group).exists;
+  const keyFile = await readKeyFile(settings, hasCopies, log);
+  if (!hasCopies) checkAcmeCaFile(settings);
   const deps = {
     keyFile,
     environment: omitToken(io.environment ?? process.env),
@@ -135,8 +147,13 @@ function openLog({ logLevel: level, logFormat: format }: Settings, io: ConfdIo):
   return io.log ?? io.openLog?.({ level, format }) ?? silentLogger;
 }
 
-async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<SecretKeyFile | undefined> {
+async function readKeyFile(
+  { secretKeyFile }: Settings,
+  mayWait: boolean,
+  log: Logger,
+): Promise<SecretKeyFile | undefined> {
   if (secretKeyFile === undefined) return undefined;
+  if (mayWait) return SecretKeyFile.readOrWait(secretKeyFile, log);
   return SecretKeyFile.read(secretKeyFile, log).catch((error: unknown) => {
     throw new UsageError(toErrorMessage(error));
   });

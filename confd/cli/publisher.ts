@@ -65,7 +65,10 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
     this.#subscribers = new SubscriberReports(client, options.node, options.identity ?? '', options.labels ?? {});
     this.withOutput = options.withOutput;
     this.reporter = options.reporter;
-    this.reporter?.addSources({ uses: () => listUsedServices([...this.#reports.values()]) });
+    this.reporter?.addSources({
+      uses: () => listUsedServices([...this.#reports.values()]),
+      certificateGroup: () => [...this.#reports.values()].find(({ routing }) => routing)?.routing?.certificates?.group,
+    });
     this.on('written', () => {
       this.#hasWarned = false;
     });

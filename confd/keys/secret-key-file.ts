@@ -2,7 +2,7 @@
  * The decryption keys from `--secret-key-file`. If the file becomes unusable, the previously loaded keys stay in use.
  */
 import { KEY_FILE_POLL_MS, readFileStamp, readSecretKeys } from '../../client/secrets/key-file.ts';
-import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
+import { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 
 export class SecretKeyFile {
@@ -11,12 +11,14 @@ export class SecretKeyFile {
   #stamp: string;
   #keys: SecretKeys;
   #problem: string | undefined;
+  #hasLoaded: boolean;
   #refreshing: Promise<void> | undefined;
   #onChange: (() => void) | undefined;
 
   private constructor(file: string, stamp: string, keys: SecretKeys, log: Logger) {
     this.#file = file;
     this.#stamp = stamp;
+    this.#hasLoaded = stamp !== '';
     this.#keys = keys;
     this.#log = log;
   }
@@ -27,11 +29,18 @@ export class SecretKeyFile {
     return new SecretKeyFile(file, stamp, await readSecretKeys(file), log);
   }
 
+  /** Starts without keys if the file cannot be used. Every decryption then fails until it can. */
+  static async readOrWait(file: string, log: Logger): Promise<SecretKeyFile> {
+    const keyFile = new SecretKeyFile(file, '', SecretKeys.none(file), log);
+    await keyFile.refresh();
+    return keyFile;
+  }
+
   get keys(): SecretKeys {
     return this.#keys;
   }
 
-  /** Why the current file could not be loaded, if the previous keys are still in use. */
+  /** Why the current file could not be loaded. */
   get problem(): string | undefined {
     return this.#problem;
   }
@@ -62,13 +71,16 @@ export class SecretKeyFile {
     try {
       this.#keys = await readSecretKeys(file);
     } catch (error) {
-      const problem = `${toErrorMessage(error)}; still using the previous decryption keys`;
+      const effect = this.#hasLoaded ? 'still using the previous decryption keys' : 'serving the local certificates';
+      const problem = `${toErrorMessage(error)}; ${effect}`;
       if (problem !== this.#problem) this.#log.error({ file }, problem);
       this.#problem = problem;
       return;
     }
+    const hadProblem = this.#problem !== undefined;
     this.#problem = undefined;
-    this.#log.info({ file, keys: this.#keys.names }, 'key file reloaded');
+    if (this.#hasLoaded || hadProblem) this.#log.info({ file, keys: this.#keys.names }, 'key file reloaded');
+    this.#hasLoaded = true;
     this.#onChange?.();
   }
 }

@@ -1,5 +1,5 @@
 /** Renders a built-in template outside the renderer, for given sites. */
-import type { RoutedSite, RouteSource } from '../../lib/go-template/routes.ts';
+import type { CertificateSet, RoutedSite, RouteSource } from '../../lib/go-template/routes.ts';
 import { KeyTree } from '../keys/key-tree.ts';
 import { Reader } from '../keys/reader.ts';
 import { NameCache } from '../templates/name-lookups.ts';
@@ -10,22 +10,23 @@ import { acceptAll } from './options/apply-options.ts';
 import { PROXIES } from './proxies.ts';
 import { buildTemplateData, type DataSources } from './template-data.ts';
 
-/** The result is self-contained, and has no certificates. */
+/** The result is self-contained, apart from `certificates`. */
 export function renderBuiltIn(
   options: TemplateOptions,
   sites: readonly RoutedSite[],
   includes: Includes,
   standalone: DataSources['standalone'],
+  certificates?: CertificateSet,
 ): string {
   const routes: RouteSource = {
     sites: () => sites,
     sitesWithOptions: () => sites,
-    certificates: () => undefined,
+    certificates: () => certificates,
     certificateChoices: () => new Map(),
   };
   const template = compileTemplate(TEMPLATE_NAME, Buffer.from(PROXIES[options.name].formatTemplate(options)), 'go');
   const sources = { settings: options, routes, includes, judge: acceptAll, standalone, saveTable: undefined };
-  const proxy = buildTemplateData(sources).data;
+  const proxy = buildTemplateData({ ...sources, exportCertificates: () => certificates?.directory ?? '' }).data;
   const inputs = { names: new NameCache(), now: new Date(), routes, proxy };
   return template.render(new Reader(new KeyTree(), '', []), inputs).toString();
 }

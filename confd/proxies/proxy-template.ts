@@ -12,6 +12,7 @@ import type { EngineSetting } from '../templates/engine-choice.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { resolveCertificateFolder, writeCertificateFolder } from './caddy/certificate-folder.ts';
+import { matchReservedHosts } from './caddy/https-hosts.ts';
 import { findProgram } from './common/build.ts';
 import { describeChallenge } from './common/challenge.ts';
 import type { ProxyOptions } from './common/settings.ts';
@@ -31,7 +32,7 @@ import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
 import { acceptAll, withoutFaults } from './options/apply-options.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
-import { checkCombinations, checkIncludes } from './sample-check.ts';
+import { checkCertificates, checkCombinations, checkIncludes } from './sample-check.ts';
 import { hasOtherSettings, isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
 import { buildTemplateData } from './template-data.ts';
 
@@ -252,7 +253,7 @@ export class ProxyTemplate {
 
   #bind(base: CompiledTemplate, includes: Includes, settings: ProxyOptions): CompiledTemplate {
     const { dest } = this.#target;
-    const { noop, onOutput } = this.#settings;
+    const { noop, syncOnly, onOutput } = this.#settings;
     const save = noop ? resolveLookupFile : writeLookupFile;
     const saveTable = onOutput ? undefined : (text: string, extension: string) => save(dest, text, extension);
     const appliesOptions = !this.#hasOwnTemplate || OPTION_FIELDS.every((name) => base.outline().fields.has(name));
@@ -265,6 +266,11 @@ export class ProxyTemplate {
       httpsPort: settings.httpsPort,
       managesCertificates: settings.name === 'caddy',
       answersChallenges: !this.#hasOwnTemplate || base.outline().fields.has('Challenge'),
+      // The sample says nothing about what a template of the user's accepts.
+      checkCertificates:
+        noop || syncOnly || this.#hasOwnTemplate
+          ? undefined
+          : (pems) => checkCertificates(pems, includes.texts, this.#host!.options, dest),
     });
     const exportCertificates = (): string => this.#exportCertificates(settings);
     const template: CompiledTemplate = {
@@ -272,9 +278,10 @@ export class ProxyTemplate {
       render: (keys, inputs) => {
         const { routes } = inputs;
         this.#hosts = routes?.sites().map(({ host }) => host) ?? [];
+        const isReserved = matchReservedHosts(https?.challenge?.domains ?? [], dest);
         const challenge = https?.challenge && describeChallenge(https.challenge);
         const { data, refusals } = routes
-          ? buildTemplateData({ ...sources, routes, challenge, exportCertificates })
+          ? buildTemplateData({ ...sources, routes, challenge, exportCertificates, isReserved })
           : {};
         // An earlier version is rendered too, as the fallback.
         if (template === this.#loaded?.template) this.#refusals = judge && refusals;

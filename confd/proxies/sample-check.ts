@@ -1,4 +1,4 @@
-/** Checks include files, snippets and options with the proxy, in a small configuration that uses each of them. */
+/** Checks include files, snippets, options and certificates with the proxy, in a small configuration that uses each of them. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -85,6 +85,32 @@ export async function checkCombinations(
   );
   const complaint = await checkSites(sites, texts, options, dest);
   return complaint && `${PROXIES[options.name].label} rejects its options: ${complaint}`;
+}
+
+/** Like {@link checkIncludes}, for certificates with their keys. `texts` may change what the proxy accepts. */
+export async function checkCertificates(
+  pems: readonly string[],
+  texts: IncludeTexts,
+  options: TemplateOptions,
+  dest: string,
+): Promise<string | undefined> {
+  const directory = await mkdtemp(join(tmpdir(), 'roster-check-'));
+  try {
+    const sites = pems.map((_, at) => ({
+      ...createSite(`${at}.${SAMPLE_HOST}`, []),
+      certificate: join(directory, `${at}.pem`),
+    }));
+    for (const [at, { certificate }] of sites.entries()) await writeFile(certificate, pems[at]!, { mode: 0o600 });
+    const set = pems.length === 0 ? undefined : { directory, digest: '0' };
+    const render = (runDir: string): string =>
+      renderBuiltIn(options, sites, { texts, blocked: new Set() }, options.standalone && { runDir }, set);
+    return (await checkSample(render, options, dest, texts))?.replaceAll(
+      new RegExp(`${directory}[^\\s'"]*`, 'g'),
+      'FILE',
+    );
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
 }
 
 /** Like {@link checkIncludes}, for the configuration that `render` returns for a private directory. */

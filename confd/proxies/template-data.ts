@@ -2,6 +2,7 @@
 import type { RouteSource } from '../../lib/go-template/routes.ts';
 import type { TemplateData } from '../../lib/go-template/template-data.ts';
 import type { Refusals } from '../routes/refusals.ts';
+import { listHttpsHosts } from './caddy/https-hosts.ts';
 import type { ChallengeData } from './common/challenge.ts';
 import { groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
@@ -28,6 +29,8 @@ export interface DataSources {
   readonly challenge?: ChallengeData | undefined;
   /** Returns the directory from which Caddy loads the certificates, or '' if there are none. */
   readonly exportCertificates?: () => string;
+  /** Whether Caddy must wait for Roster's certificate instead of ordering its own. */
+  readonly isReserved?: (host: string) => boolean;
 }
 
 export function buildTemplateData(sources: DataSources): { data: TemplateData; refusals: Refusals } {
@@ -40,15 +43,20 @@ export function buildTemplateData(sources: DataSources): { data: TemplateData; r
 }
 
 function describe(sites: readonly ProxySite[], global: string, sources: DataSources): TemplateData {
-  const { routes, standalone, saveTable } = sources;
+  const { settings, routes, standalone, saveTable, isReserved = () => false } = sources;
+  const httpsHosts = settings.name === 'caddy' ? listHttpsHosts(routes.sites(), isReserved) : [];
+  const secured = new Set(httpsHosts);
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
     globalInclude: global,
     challenge: sources.challenge ?? false,
     sites,
+    secureHosts: httpsHosts,
     get certificateFolder() {
-      return sources.exportCertificates?.() ?? '';
+      const folder = sources.exportCertificates?.() ?? '';
+      // Caddy rejects TLS settings in a block without an HTTPS address.
+      return httpsHosts.length === 0 ? '' : folder;
     },
     get hasGuards() {
       return sites.some(({ guards }) => guards.length > 0);
@@ -61,7 +69,12 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
       return longestMs > DEFAULT_TIMEOUT_MS ? toSeconds(longestMs) : '';
     },
     get groups() {
-      return groupSites(sites).map(({ pattern, sites }) => ({ pattern, sites, ...describeInclude(sites[0]!) }));
+      return groupSites(sites).map(({ pattern, sites }) => ({
+        pattern,
+        sites,
+        secureHosts: sites.map(({ host }) => host).filter((host) => secured.has(host)),
+        ...describeInclude(sites[0]!),
+      }));
     },
     get upstreams() {
       return listUpstreams(sites);

@@ -3,6 +3,7 @@
  * definitions and reconciles the targets with the disk at every interval.
  */
 
+import { existsSync } from 'node:fs';
 import { relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
@@ -153,6 +154,8 @@ export class Renderer {
   #groupSettings: GroupSettings | undefined;
   #areResourcesLoaded = false;
   #isOneTime = false;
+  /** Stays set, because the files of a removed template remain. */
+  #hasOtherTemplates = false;
 
   /** Nothing runs until {@link once} or {@link run} is called. A renderer can be started only once. */
   constructor(origin: KeyOrigin, options: RendererOptions) {
@@ -515,6 +518,7 @@ export class Renderer {
     this.#accepted.retain(new Set(used.map(({ dest }) => dest)));
     this.#updateScopes(mirror);
     this.#areResourcesLoaded = true;
+    this.#mayHaveSecrets();
     this.#publish();
     if (!mirror.watching) return;
     // Start new members of a group together, so that they share one reload.
@@ -551,6 +555,17 @@ export class Renderer {
     return entry;
   }
 
+  /** The built-in proxy templates decrypt nothing, so a key file that serves only for certificates hides no error. */
+  #mayHaveSecrets(): boolean {
+    if (this.#options.keyFile === undefined) return false;
+    const isBuiltIn = ({ proxy, src }: TemplateResource): boolean =>
+      proxy !== undefined && (proxy.standalone?.hasConfDir === false || !existsSync(src));
+    this.#hasOtherTemplates ||=
+      this.#definitionErrors.length > 0 ||
+      [...this.#resourceSets.values()].some(({ set }) => !set.resource.templates.every(isBuiltIn));
+    return this.#hasOtherTemplates;
+  }
+
   #buildGroupSettings(mirror: KeySource): GroupSettings {
     const {
       noop = false,
@@ -560,6 +575,7 @@ export class Renderer {
       print = () => {},
       onOutput,
     } = this.#options;
+    const mayHaveSecrets = (): boolean => this.#mayHaveSecrets();
     return {
       noop,
       syncOnly,
@@ -569,7 +585,9 @@ export class Renderer {
       allowEmptyServices: this.#options.allowEmptyServices ?? false,
       catalog: this.#catalog,
       appliedServices: this.#appliedServices,
-      hasSecrets: this.#options.keyFile !== undefined,
+      get hasSecrets() {
+        return mayHaveSecrets();
+      },
       keepOutput: this.#options.publisher?.withOutput ?? false,
       staleStages: this.#staleStages,
       hooks,

@@ -61,9 +61,12 @@ export interface OrderRecord {
   readonly order?: OpenOrder | undefined;
 }
 
-/** A renderer that can act as the issuer. Attached to a lease. */
+/** A renderer that can read the account. Attached to a lease. */
 export interface Member {
   readonly node: string;
+  /** Omitted, like `domains`, without `--acme-email`. */
+  readonly directory?: string;
+  readonly domains?: readonly string[];
   /** A digest of the account and of the hosts whose challenges the renderer's proxy is meant to answer. */
   readonly digest: string;
   /** The hosts for which the proxy has not been seen to answer. Omitted if there are too many to list. */

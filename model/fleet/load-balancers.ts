@@ -12,11 +12,13 @@ export interface LoadBalancer {
   readonly name: string;
   /** Undefined if its report is invalid, so that it may belong to any group. */
   readonly group: string | undefined;
-  /** Undefined if its report is invalid, or from a version before 0.5.0. */
+  /** Undefined if its report is invalid, has expired, or is from a version before 0.5.0. */
   readonly report: CertificateReport | undefined;
   /** Why `report` is missing or may be out of date. */
   readonly doubt: string | undefined;
 }
+
+export const OLD_RENDERER = 'the renderer is older than 0.5.0';
 
 /** Sorted by name. */
 export function listLoadBalancers(files: readonly ReportedFile[], nodes: readonly NodeStatus[]): LoadBalancer[] {
@@ -32,11 +34,18 @@ export function listLoadBalancers(files: readonly ReportedFile[], nodes: readonl
         name: records.length === 1 ? node : `${node}:${dest ?? resource}`,
         group: report?.group ?? DEFAULT_GROUP,
         report,
-        doubt: report === undefined ? 'the renderer is older than 0.5.0' : findRendererDoubt(node, statuses.get(node)),
+        doubt: report === undefined ? OLD_RENDERER : findRendererDoubt(node, statuses.get(node)),
       };
     });
   });
-  return balancers.sort((a, b) => compareNames(a.name, b.name));
+  // The proxy of a renderer that has died keeps serving whatever it has.
+  const reporting = new Set(balancers.map(({ node }) => node));
+  const silent = nodes.flatMap(({ name: node, processes }): LoadBalancer | [] => {
+    const group = processes.find((each) => each.state === 'unreachable' && each.certificateGroup)?.certificateGroup;
+    if (group === undefined || reporting.has(node)) return [];
+    return { node, name: node, group, report: undefined, doubt: `the renderer on ${node} is unreachable` };
+  });
+  return [...balancers, ...silent].sort((a, b) => compareNames(a.name, b.name));
 }
 
 export const mayBelongTo = (balancer: LoadBalancer, group: string): boolean => (balancer.group ?? group) === group;

@@ -62,6 +62,8 @@ export interface NodeRecord {
   readonly services: Readonly<Record<string, number>>;
   /** Renderers: the services used in their files. Needed after their reports have expired. */
   readonly uses: readonly string[];
+  /** Renderers that serve routes. Also needed after their reports have expired. */
+  readonly certificateGroup?: string | undefined;
   /** Agents: the keys and prefixes that each service reads. Needed after their other records have expired. */
   readonly reads?: Readonly<Record<string, readonly string[]>> | undefined;
   readonly stale: readonly ReportedStaleness[];
@@ -114,6 +116,7 @@ export function serializeNodeRecord({
   instances,
   services,
   uses,
+  certificateGroup,
   reads = {},
   stale,
   holds,
@@ -128,6 +131,7 @@ export function serializeNodeRecord({
     instances,
     services: Object.fromEntries(names.map((name) => [name, services[name]])),
     uses: uses.length > NODE_RECORD_ENTRIES_MAX ? [EVERY_SERVICE] : [...uses].sort(),
+    certificateGroup,
     reads: limitReads(reads),
     stale,
     holds: limit(holds).map((hold) => ({ ...hold, instances: limit(hold.instances) })),
@@ -181,6 +185,7 @@ export function parseNodeRecord(text: string): NodeRecord | InvalidRecord {
     instances,
     services: services as NodeRecord['services'],
     uses: uses as string[],
+    ...(isString(fields.certificateGroup) && { certificateGroup: fields.certificateGroup }),
     ...(isRecordOf(fields.reads, isStringList) && { reads: fields.reads as NodeRecord['reads'] }),
     stale,
     holds,

@@ -14,6 +14,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { LOCAL_HOST } from './https-hosts.ts';
 
 /**
  * Before 2.11.2, a failed connection attempt closes the request's body, unless this has read it into memory. That has to
@@ -21,11 +22,8 @@ import {
  */
 const READ_SMALL_BODY = '{{if .Servers}}\n\t\t\t\tvars @small_body body {http.request.body}{{end}}';
 
-/**
- * Whether Caddy serves the site over HTTPS, provided that it has a route of its own. It obtains a certificate unless one is
- * loaded.
- */
-const IS_ELIGIBLE = 'or .Exact (and $ .Certificate) (regexMatch "[.](localhost|local|home[.]arpa)$" .Host)';
+/** Without a dot, this approximates https-hosts.ts, provided that the site has a route of its own. */
+const IS_ELIGIBLE = `or .Exact (regexMatch "${LOCAL_HOST}" .Host)`;
 
 /** Caddy ignores a reload that changes no setting, so one of them is the digest of the files. */
 const CERTIFICATES = `
@@ -97,6 +95,9 @@ function formatForwarding({ trustedProxies }: TemplateOptions): string {
 
 function formatRedirect({ redirectsToHttps, trustedProxies, httpPort, httpsPort }: TemplateOptions): string {
   if (!redirectsToHttps) return '';
+  const redirect = `
+					@certified{{$site}} host {{$host}} {{$host}}.
+					redir @certified{{$site}} {http.vars.origin}{uri} 308`;
   return `
 			@plain {
 				${trustedProxies.length === 0 ? 'protocol http' : 'vars_regexp {http.vars.scheme} ^http$'}
@@ -107,10 +108,9 @@ function formatRedirect({ redirectsToHttps, trustedProxies, httpPort, httpsPort 
 					@own_port header_regexp Host :${httpPort}$
 					vars origin https://{host}
 					vars @own_port origin https://{host}${formatHttpsPort(httpsPort)}
-{{- range $site, $_ := $sites}}{{if ${IS_ELIGIBLE}}}{{$host := .Host}}{{range .Routes}}{{if not .Inherited}}
-					@certified{{$site}} host {{$host}} {{$host}}.
-					redir @certified{{$site}} {http.vars.origin}{uri} 308
-{{- break}}{{end}}{{end}}{{end}}{{end}}
+{{- if $}}{{range $site, $host := .SecureHosts}}${redirect}
+{{- end}}{{else}}{{range $site, $_ := $sites}}{{if ${IS_ELIGIBLE}}}{{$host := .Host}}{{range .Routes}}{{if not .Inherited}}${redirect}
+{{- break}}{{end}}{{end}}{{end}}{{end}}{{end}}
 				}
 			}`;
 }
@@ -136,14 +136,13 @@ export function formatCaddyTemplate(options: TemplateOptions): string {
 	skip_install_trust${formatGlobalOptions(options)}
 }
 
-{{/*
-Caddy obtains a certificate for each host in this list. A public wildcard would need a DNS challenge, and Caddy 2.10 and
-later would rely on it for the hosts under it.
-*/ -}}
+{{/* Caddy obtains a certificate for each host in this list, unless one is loaded. */ -}}
 http://
+{{- if $}}{{range .SecureHosts}},
+https://{{.}}{{end}}{{else}}
 {{- range routes}}{{$host := .Host}}{{if ${IS_ELIGIBLE}}}
 {{- range .Routes}}{{if not .Inherited}},
-https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlog' : ''}${CERTIFICATES}
+https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlog' : ''}${CERTIFICATES}
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@bad_host not header_regexp Host (?i)${VALID_HOST}
 	@loop header_regexp Cdn-Loop ${LOOP}

@@ -5,12 +5,15 @@ import { basename, dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
 import { replaceFileSync } from '../../../lib/host/replace-file.ts';
 import { groupBy } from '../../../model/grouping.ts';
+import { isWildcard, toWildcard } from '../../../model/routes/route.ts';
 import type { ProxySite } from '../common/sites.ts';
 
 /** A rollback or a pending check may need an earlier file. */
 const RECENT_FILES_KEPT = 10;
-/** HAProxy limits the words and the length of a line. */
+/** HAProxy limits a line of a certificate list to 2,048 words and 64 KiB. */
 const NAMES_PER_LINE = 50;
+const EXCLUSIONS_MAX = 2_000;
+const EXCLUSION_CHARS_MAX = 65_000;
 
 /**
  * Maps each site's key to its digest, and `/KEY/PATH/` to the backend. HAProxy selects the longest matching path. `+KEY`
@@ -45,10 +48,22 @@ function formatGuards({ key, guards }: ProxySite): string {
   return [...loose, ...paths.map((path) => `=${key}${path}/ ${path}/\n`)].join('');
 }
 
-/** Limits each certificate to the names for which it was chosen. `choices` maps names to files in `crt-base`. */
+/**
+ * Limits each certificate to the names for which it was chosen. `choices` maps names to files in `crt-base`. HAProxy prefers a
+ * wildcard with a better key type to an exact name, unless the wildcard's own line excludes that name.
+ */
 export function formatCertificateList(choices: ReadonlyMap<string, string>): string {
   const lines: string[] = [];
-  for (const [file, names] of groupBy([...choices.keys()].sort(), (name) => basename(choices.get(name)!))) {
+  const all = [...choices.keys()].sort();
+  const exact = all.filter((name) => !isWildcard(name));
+  const covered = groupBy(exact, toWildcard);
+  for (const wildcard of all.filter(isWildcard)) {
+    let line = `${basename(choices.get(wildcard)!)} ${wildcard}`;
+    for (const name of covered.get(wildcard)?.slice(0, EXCLUSIONS_MAX) ?? [])
+      if (line.length < EXCLUSION_CHARS_MAX) line += ` !${name}`;
+    lines.push(`${line}\n`);
+  }
+  for (const [file, names] of groupBy(exact, (name) => basename(choices.get(name)!))) {
     for (let at = 0; at < names.length; at += NAMES_PER_LINE)
       lines.push(`${file} ${names.slice(at, at + NAMES_PER_LINE).join(' ')}\n`);
   }

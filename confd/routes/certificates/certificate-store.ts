@@ -2,7 +2,6 @@
  * Keeps validated copies of the chosen certificates. The proxy reads only the copies, so neither a file that breaks nor an
  * unreachable store can fail its next reload or restart.
  */
-import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
@@ -17,7 +16,9 @@ import type { Validity } from '../../../model/certificates/validity.ts';
 import { append } from '../../../model/grouping.ts';
 import { toWildcard } from '../../../model/routes/route.ts';
 import { CertificateDirectory } from './certificate-directory.ts';
+import { type CertificateCheck, CertificateScreen } from './certificate-screen.ts';
 import { chooseCertificates } from './choice.ts';
+import { digest } from './digest.ts';
 
 const STORED_MARK = 'stored-';
 
@@ -25,6 +26,8 @@ export interface SourcedCertificate extends Certificate {
   readonly source: CertificateSource;
   /** Set if it is from the store. */
   readonly path?: RecordPath;
+  /** The CA from which Roster ordered it. */
+  readonly directory?: string;
 }
 
 export interface CertificatePaths {
@@ -36,14 +39,13 @@ export interface CertificatePaths {
 /** Keyed by the path of the copy. */
 type Certificates = Map<string, SourcedCertificate>;
 
-export const digest = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
-
 export class CertificateStore {
   readonly #directory: CertificateDirectory | undefined;
   readonly #copiesDir: string;
   /** Set if nothing may be written. */
   readonly #isPreview: boolean;
   readonly #copies: Certificates = new Map();
+  readonly #screen = new CertificateScreen();
   #fromDirectory: Certificates = new Map();
   /** The DNS names and certificates that Roster does not renew. */
   #external = new Map<string, Validity[]>();
@@ -101,7 +103,7 @@ export class CertificateStore {
   }
 
   /** Rereads the directory, and merges it with the certificates from the store. Never rejects. */
-  async update(stored: ReadonlyMap<RecordPath, Certificate> = new Map()): Promise<void> {
+  async update(stored: ReadonlyMap<RecordPath, Certificate> = new Map(), check?: CertificateCheck): Promise<void> {
     const problems: string[] = [];
     const report = (error: unknown): void =>
       void problems.push(`cannot update the certificates: ${toErrorMessage(error)}`);
@@ -111,6 +113,7 @@ export class CertificateStore {
       const source = isPathOf(path, 'acme') ? 'acme' : 'imported';
       all.set(join(this.#copiesDir, `${STORED_MARK}${digest(path)}.pem`), { ...certificate, source, path });
     }
+    if (check !== undefined) await this.#dropRejected(all, check, problems);
     const chosen = new Set(chooseCertificates(all, Date.now()).values());
     await this.#writeCopies(new Map([...all].filter(([copy]) => chosen.has(copy)))).catch(report);
     this.#problems = problems;
@@ -133,6 +136,23 @@ export class CertificateStore {
     this.#fromDirectory = new Map(
       [...(found ?? [])].map(([name, certificate]) => [resolveCopy(name), { ...certificate, source: 'directory' }]),
     );
+  }
+
+  /** A certificate that is in use is never dropped, and stays in use if its replacement is rejected. */
+  async #dropRejected(all: Certificates, check: CertificateCheck, problems: string[]): Promise<void> {
+    const added = [...all].filter(([copy, { pem }]) => this.#copies.get(copy)?.pem !== pem);
+    const rejected = await this.#screen.findRejected(
+      added.map(([, { pem }]) => pem),
+      check,
+    );
+    for (const [copy, { pem, names, source, path }] of added) {
+      if (!rejected.has(pem)) continue;
+      const previous = this.#copies.get(copy);
+      if (previous === undefined) all.delete(copy);
+      else all.set(copy, { ...previous, source, ...(path && { path }) });
+      const effect = previous ? '; still using its last valid version' : '';
+      problems.push(`the proxy rejects the ${source} certificate for ${names[0]}: ${rejected.get(pem)}${effect}`);
+    }
   }
 
   async #writeCopies(desired: Certificates): Promise<void> {

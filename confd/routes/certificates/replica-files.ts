@@ -2,6 +2,7 @@
  * Saves a replica in the state directory, one file per record. The files are not encrypted, because the proxy needs the same
  * keys in plain text, and so that they survive the loss of the key file.
  */
+import { existsSync } from 'node:fs';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toErrorMessage } from '../../../lib/host/log.ts';
@@ -10,7 +11,7 @@ import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import type { RecordPath } from '../../../model/certificates/record-keys.ts';
 import type { GroupRecord } from '../../../model/certificates/records.ts';
 import { isObject, isString, parseObjectOrEmpty } from '../../../model/json.ts';
-import { digest } from './certificate-store.ts';
+import { digest } from './digest.ts';
 import { isReplicated } from './replica.ts';
 
 const FORMAT = 1;
@@ -22,8 +23,13 @@ export class ReplicaFiles {
   readonly #unsaved = new Map<RecordPath, GroupRecord | undefined>();
   #problem: string | undefined;
 
-  constructor(directory: string) {
-    this.#directory = directory;
+  constructor(stateDir: string, group: string) {
+    this.#directory = join(stateDir, 'certificate-groups', group);
+  }
+
+  /** Whether an earlier run has saved anything. */
+  get exists(): boolean {
+    return existsSync(this.#directory);
   }
 
   get problem(): string | undefined {

@@ -20,6 +20,7 @@ export interface HostFacts {
   /** Undefined if the handshake is not probed. */
   readonly probe: ProbeState | undefined;
   readonly isMuted: boolean;
+  readonly isStaging?: boolean;
   /** For a host without a certificate: who is meant to provide one. */
   readonly provider: 'acme' | 'caddy' | undefined;
   /** Why the host has no certificate, or no new one. Undefined while that is only a matter of time. */
@@ -29,13 +30,16 @@ export interface HostFacts {
 /** Returns undefined if there is nothing to report. */
 export function judgeHost(facts: HostFacts, nowMs: number): CertificateEntry | undefined {
   const { name, certificate, probe, provider, obstacle, isMuted } = facts;
-  const cause = { detail: obstacle?.reason, retryAtMs: obstacle?.retryAtMs };
+  const { retryAtMs } = obstacle ?? {};
   if (certificate === undefined) {
-    if (obstacle !== undefined) return isMuted ? undefined : { name, state: 'missing', source: provider, ...cause };
+    if (obstacle !== undefined)
+      return isMuted ? undefined : { name, state: 'missing', source: provider, detail: obstacle.reason, retryAtMs };
     return { name, state: provider === 'caddy' && probe === undefined ? 'unconfirmed' : 'pending', source: provider };
   }
   const { source, validFromMs, validToMs: expiresMs } = certificate;
-  const entry = { name, source, expiresMs, ...(probe?.isServed && { isServed: true as const }), ...cause };
+  const remark = facts.isStaging ? 'browsers do not trust the staging CA' : undefined;
+  const detail = obstacle === undefined ? remark : `not renewed yet: ${obstacle.reason}`;
+  const entry = { name, source, expiresMs, ...(probe?.isServed && { isServed: true as const }), detail, retryAtMs };
   if (nowMs > expiresMs) return { ...entry, state: 'expired' };
   if (probe?.reason !== undefined) return { ...entry, state: 'unserved', detail: probe.reason };
   if (isExpiring(certificate, nowMs) && !isMuted) return { ...entry, state: 'expiring' };

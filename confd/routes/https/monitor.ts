@@ -5,8 +5,9 @@ import type { CertificateEntry } from '../../../model/certificate-report.ts';
 import { append } from '../../../model/grouping.ts';
 import { isInDomains } from '../../../model/routes/policy.ts';
 import { isWildcard, toWildcard } from '../../../model/routes/route.ts';
+import type { CertificateCheck } from '../certificates/certificate-screen.ts';
 import type { CertificateStore } from '../certificates/certificate-store.ts';
-import type { HttpsSettings } from '../certificates/settings.ts';
+import { type HttpsSettings, LETS_ENCRYPT_STAGING } from '../certificates/settings.ts';
 import type { Candidate } from '../issuer/candidate.ts';
 import { isOrderable, type Obstacle } from '../issuer/issuer.ts';
 import { ANY_CERTIFICATE, HandshakeProbe, identifyLeaf } from '../probing/handshake-probe.ts';
@@ -22,6 +23,7 @@ export interface ServingProxy {
   readonly managesCertificates: boolean;
   /** False if the user's own template lacks the rule. */
   readonly answersChallenges: boolean;
+  readonly checkCertificates: CertificateCheck | undefined;
 }
 
 export interface MonitorDeps {
@@ -118,13 +120,14 @@ export class CertificateMonitor {
     const own = store.copies.get(store.find(host) ?? '');
     const validity = handshakes?.findValidity(host) ?? own;
     const certificate = validity && { ...validity, source: own?.source ?? 'caddy' };
-    const isOrdered = settings.acme !== undefined && isOrderable(host, settings.acme.domains);
+    const isOrdered = isOrderable(host, settings.acme?.domains ?? candidate?.elected?.domains ?? []);
     const provider = isOrdered ? 'acme' : proxy?.managesCertificates ? 'caddy' : undefined;
     const probe = handshakes?.getState(host);
     const obstacle = candidate?.findObstacle(host);
     return {
       name: own === undefined || store.choices.has(host) ? host : toWildcard(host),
       certificate,
+      isStaging: own?.directory === LETS_ENCRYPT_STAGING,
       probe,
       provider,
       isMuted: isInDomains(host, settings.mutedDomains),
@@ -140,7 +143,9 @@ export class CertificateMonitor {
   ): Obstacle | undefined {
     if (provider === 'acme') {
       if (performance.now() - this.#waitingSince.get(host)! < PENDING_MS_MAX) return undefined;
-      return { reason: candidate?.leader ? `waiting for the issuer on ${candidate.leader}` : 'no issuer is elected' };
+      return {
+        reason: candidate?.elected ? `waiting for the issuer on ${candidate.elected.node}` : 'no issuer is elected',
+      };
     }
     if (provider === 'caddy' && probeFailure === undefined) return undefined;
     const remedy = 'import one with rosterctl certificate import, or set --mute-certificate-alerts';

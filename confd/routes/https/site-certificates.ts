@@ -1,7 +1,6 @@
 /** Everything that a renderer does for HTTPS: it collects certificates, has them issued, and reports on them. */
 import { join } from 'node:path';
 import type { EtcdClient } from '../../../client/kv/api.ts';
-import type { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import { type CertificateEntry, REPORTED_CERTIFICATES_MAX } from '../../../model/certificate-report.ts';
@@ -9,12 +8,13 @@ import { ACCOUNT_PATH, DEFAULT_GROUP, formatGroupPrefix } from '../../../model/c
 import type { Claim } from '../../../model/routes/claims.ts';
 import { isPlaceholder } from '../../../model/routes/table.ts';
 import { REPORTED_ITEMS_MAX, type RoutingReport } from '../../../model/routing-report.ts';
+import type { SecretKeyFile } from '../../keys/secret-key-file.ts';
 import { CertificateStore } from '../certificates/certificate-store.ts';
 import { CertificateGroup } from '../certificates/group.ts';
 import { Replica } from '../certificates/replica.ts';
 import { ReplicaFiles } from '../certificates/replica-files.ts';
 import type { HttpsSettings } from '../certificates/settings.ts';
-import type { Candidate } from '../issuer/candidate.ts';
+import { Candidate } from '../issuer/candidate.ts';
 import type { RoutedHost } from '../issuer/issuer.ts';
 import { CertificateMonitor, type ServingProxy } from './monitor.ts';
 
@@ -29,7 +29,7 @@ export interface HttpsOptions {
   readonly certificateDir?: string | undefined;
   /** Without it, the store's certificates cannot be read. */
   readonly sharing?:
-    | { readonly client: EtcdClient; readonly keyFile: { readonly keys: SecretKeys }; readonly node: string }
+    | { readonly client: EtcdClient; readonly keyFile: SecretKeyFile; readonly node: string }
     | undefined;
   /** Set if nothing may be written. */
   readonly isPreview?: boolean;
@@ -85,7 +85,7 @@ export class SiteCertificates {
     this.#log = log;
     this.#listener = listener;
     this.store = new CertificateStore({ source, copies: join(stateDir, 'certificates') }, isPreview);
-    this.#files = new ReplicaFiles(join(stateDir, 'certificate-groups', settings.group));
+    this.#files = new ReplicaFiles(stateDir, settings.group);
     this.#monitor = new CertificateMonitor({
       settings,
       log,
@@ -129,7 +129,15 @@ export class SiteCertificates {
       const onChange = (): void => this.#handleRecords();
       this.#group = new CertificateGroup(this.#settings.group, replica, { ...sharing, isReadOnly, onChange });
       await this.#group.start();
-      if (!isReadOnly) await this.#startCandidate(this.#group, sharing);
+      if (!isReadOnly)
+        this.#candidate = new Candidate({
+          ...sharing,
+          settings: this.#settings.acme,
+          group: this.#group,
+          log: this.#log,
+          readHosts: () => this.#routedHosts,
+          answersChallenge: (host) => this.#answersChallenge(host),
+        });
     }
     await this.#scan();
   }
@@ -166,25 +174,6 @@ export class SiteCertificates {
     await this.#files.close();
   }
 
-  async #startCandidate(
-    group: CertificateGroup,
-    { client, node }: NonNullable<HttpsOptions['sharing']>,
-  ): Promise<void> {
-    const settings = this.#settings.acme;
-    if (settings === undefined) return;
-    // Loaded on demand, because the X.509 library is slow to import.
-    const { Candidate } = await import('../issuer/candidate.ts');
-    this.#candidate = new Candidate({
-      settings,
-      client,
-      group,
-      node,
-      log: this.#log,
-      readHosts: () => this.#routedHosts,
-      answersChallenge: (host) => this.#answersChallenge(host),
-    });
-  }
-
   #answersChallenge(host: string): boolean {
     if (!this.#proxy?.answersChallenges || this.#thumbprint !== this.#readThumbprint()) return false;
     if (this.#listener.isServed?.(host) ?? true) this.#answering.add(host);
@@ -212,7 +201,7 @@ export class SiteCertificates {
   async #scan(): Promise<void> {
     const replica = this.#replica!;
     this.#group?.refreshKeys();
-    await this.store.update(replica.listCertificates());
+    await this.store.update(replica.listCertificates(), this.#proxy?.checkCertificates);
     if (this.#thumbprint !== this.#readThumbprint()) this.#answering.clear();
     this.#thumbprint = this.#readThumbprint();
     if (this.#services !== undefined) {
@@ -244,6 +233,7 @@ export class SiteCertificates {
 
   #listProblems(): string[] {
     const { group, needsStore, acme } = this.#settings;
+    const keyFile = this.#options.sharing?.keyFile;
     const isDenied = this.#group?.access === 'denied' && (needsStore || this.#replica!.listCertificates().size > 0);
     const lacksRule = acme !== undefined && this.#services !== undefined && !this.#proxy?.answersChallenges;
     return [
@@ -251,8 +241,8 @@ export class SiteCertificates {
         `cannot read ${formatGroupPrefix(group)}: permission denied; grant this renderer the load-balancer preset`,
       lacksRule && 'the template does not answer challenges; --acme-email needs the built-in template of --proxy',
       this.#files.problem,
-      this.#candidate?.problem,
-      ...(this.#group?.problems ?? []),
+      ...(this.#candidate?.problems ?? []),
+      ...(keyFile?.problem ? [keyFile.problem] : (this.#group?.problems ?? [])),
       ...this.store.problems,
     ].filter((problem) => typeof problem === 'string');
   }

@@ -4,7 +4,7 @@ import type { X509Certificate } from 'node:crypto';
 import { addAbortSignal } from 'node:stream';
 import { connect } from 'node:tls';
 import type { Validity } from '../../../model/certificates/validity.ts';
-import { digest } from '../certificates/certificate-store.ts';
+import { digest } from '../certificates/digest.ts';
 import {
   describeUnreachable,
   HostProbe,

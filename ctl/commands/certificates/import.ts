@@ -49,7 +49,13 @@ export async function importCertificates(
     const { names, validToMs, file, lacksChain } = certificate;
     if (lacksChain)
       context.warn(sanitizeForTerminal(`Warning: ${file} has no intermediate certificate; add it with --chain`));
-    const outcome = await store(records, recordPath, stored.get(recordPath), certificate);
+    const known = stored.get(recordPath);
+    const previousMs = (known && findCertificate(known)?.validToMs) ?? 0;
+    if (previousMs > validToMs)
+      context.warn(
+        `Warning: the stored certificate, which this one replaces, was valid until ${formatDate(previousMs)}`,
+      );
+    const outcome = await store(records, recordPath, known, certificate);
     results.push({ names, expires: new Date(validToMs).toISOString(), outcome });
     if (!json)
       printText(context, `${OUTCOME_LABELS[outcome]} ${formatNameList(names)} (expires ${formatDate(validToMs)}).`);

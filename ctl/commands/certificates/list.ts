@@ -11,7 +11,12 @@ import {
   parseStoredSummary,
   type StoredSummary,
 } from '../../../model/fleet/certificate-status.ts';
-import { type LoadBalancer, listLoadBalancers, mayBelongTo } from '../../../model/fleet/load-balancers.ts';
+import {
+  type LoadBalancer,
+  listLoadBalancers,
+  mayBelongTo,
+  OLD_RENDERER,
+} from '../../../model/fleet/load-balancers.ts';
 import type { Context } from '../../context/context.ts';
 import { type Column, printColumns, printText, sanitizeForTerminal } from '../../output/columns.ts';
 import {
@@ -86,9 +91,6 @@ function explainGaps(balancers: readonly LoadBalancer[]): string[] {
       ({ report }) => (report?.omitted ?? 0) > 0,
       `the report is truncated to ${REPORTED_CERTIFICATES_MAX} hosts, those with problems first.`,
     ),
-    ...explain(
-      ({ report, group }) => report === undefined && group !== undefined,
-      'certificates are reported only by Roster 0.5.0 or later.',
-    ),
+    ...explain(({ doubt }) => doubt === OLD_RENDERER, 'certificates are reported only by Roster 0.5.0 or later.'),
   ];
 }

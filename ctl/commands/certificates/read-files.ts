@@ -13,6 +13,7 @@ import { toErrorMessage } from '../../../lib/host/log.ts';
 import { CERTIFICATES_MAX } from '../../../model/certificates/records.ts';
 import { CommandError } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
+import { findUsabilityFault, hasWeakSignature, isSelfSigned } from './usability.ts';
 
 /** Limit on the files next to a certificate that are searched for its key and chain. */
 export const NEIGHBORS_MAX = 100;
@@ -104,13 +105,13 @@ function findOwner(certificates: readonly X509Certificate[], keyBlock: string): 
 const isIssuedBy = (certificate: X509Certificate, issuer: X509Certificate): boolean =>
   certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 
-const isSelfSigned = (certificate: X509Certificate): boolean => certificate.verify(certificate.publicKey);
-
-/** Omits the candidates that are not part of the chain. */
+/** Omits the candidates that are not part of the chain, and the SHA-1 cross-certificates of old bundles. */
 function orderChain(leaf: X509Certificate, candidates: readonly X509Certificate[]): X509Certificate[] {
   const chain = [leaf];
   for (const last of chain) {
-    const issuer = candidates.find((each) => !chain.includes(each) && isIssuedBy(last, each));
+    const issuer = candidates.find(
+      (each) => !chain.includes(each) && isIssuedBy(last, each) && !hasWeakSignature(each),
+    );
     if (issuer !== undefined && !isSelfSigned(last)) chain.push(issuer);
   }
   return chain;
@@ -138,6 +139,8 @@ async function assemble(
     // The parser explains what is wrong.
     return { ...parseCertificate(text), file, lacksChain: false };
   }
+  const fault = findUsabilityFault(leaf);
+  if (fault !== undefined) throw new Error(fault);
   const nearby = isInDirectory ? neighbors.flatMap((each) => parseBlocks(each) ?? []) : [];
   const chain = orderChain(leaf, [...(bundle ?? []), ...own, ...nearby]);
   if (bundle !== undefined && !chain.some((each) => bundle.includes(each)))

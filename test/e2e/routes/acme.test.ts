@@ -3,7 +3,7 @@ import { CERTIFICATES_PREFIX } from '../../../model/certificates/record-keys.ts'
 import { findPeer } from '../../support/peers.ts';
 import type { Balancer } from './balancer.ts';
 import { selectBuilds } from './builds.ts';
-import { handshake, HttpsRig, readCertificateReport, readStates, until } from './https-rig.ts';
+import { HttpsRig, handshake, readCertificateReport, readStates, until } from './https-rig.ts';
 
 const pebble = findPeer('pebble');
 const CHALLENGE = '/.well-known/acme-challenge/';
@@ -38,11 +38,17 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
       const [first] = rig.balancers;
       for (const each of rig.balancers) await each.writeInclude('closed.example.com', DENY_ALL[build.proxy]);
       await first.register('other/1', ['notexample.com', '*.wild.example.com', `shop.localhost${CHALLENGE}`]);
+      if (build.proxy === 'caddy') {
+        // Caddy keeps serving its own certificate until Roster has one.
+        await first.start();
+        await until(() => handshake(first, 'shop.localhost'));
+        await first.stopRenderer();
+      }
       await first.register('closed/1', ['closed.example.com']);
       const flags = [`--secret-key-file=${rig.keyFile}`, '--https-redirect', ...rig.acmeFlags];
-      await Promise.all(rig.balancers.map((each) => each.start([...flags, `--confdir=${each.confDir}`])));
+      await Promise.all(rig.balancers.map((each) => each.start([...flags, `--confdir=${each.confDir}`], true)));
+      if (build.proxy === 'caddy') await until(() => handshake(first, 'shop.localhost'));
       const [issuer, other] = await findIssuer(rig);
-      // Caddy has a certificate of its own for this host at first.
       await expectServed(rig, 'shop.localhost');
       await expectServed(rig, 'closed.example.com');
 
@@ -53,6 +59,7 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
         expect(await other.ask(`${name}.example.com`, '/', { ca: rig.pebble.root })).toBe(name);
       }
       expect(rig.pebble.countOrders()).toBe(4);
+      for (const { log } of rig.balancers) expect(log).not.toMatch(/"identifier":"\w+\.example\.com"/);
 
       // No route can answer a challenge in the domains, and the other hosts keep the path.
       for (const host of ['x.wild.example.com', 'A.Example.com.', 'unrouted.example.com', 'shop.localhost'])
@@ -94,6 +101,30 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
     expect(await expectServed(rig, 'a.example.com')).toBe(serial);
     expect(rig.pebble.countOrders()).toBe(2);
   });
+
+  it.skipIf(!haproxy?.program)(
+    'keep their CA while a load balancer has other flags, which is reported',
+    async (context) => {
+      const rig = new HttpsRig(haproxy!);
+      context.onTestFinished(() => rig.close());
+      await rig.open(pebble);
+      const [first, second] = rig.balancers;
+      const keyFlag = `--secret-key-file=${rig.keyFile}`;
+      const expectProblem = (pattern: RegExp) =>
+        until(async () => expect((await first.readReport())?.routing?.certificateProblems.join()).toMatch(pattern));
+      await first.register('a/1', ['a.example.com']);
+      await first.start([keyFlag, ...rig.acmeFlags]);
+      await until(() => handshake(first, 'a.example.com'));
+      await second.start([keyFlag]);
+      await expectProblem(/different --acme flags.*no --acme-email on lb2/);
+
+      await second.start([keyFlag, ...rig.acmeFlags, '--acme-directory=https://127.0.0.1:1/other']);
+      await expectProblem(/other for .* on lb2/);
+      // Now the second one is the oldest member.
+      await first.start([keyFlag, ...rig.acmeFlags], true);
+      await until(async () => expect((await findIssuer(rig))[0]).toBe(first));
+    },
+  );
 
   it.skipIf(!haproxy?.program)('are renewed, also by a CA that has forgotten its accounts', async (context) => {
     const rig = new HttpsRig(haproxy!);

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
@@ -9,14 +9,17 @@ import { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import { parseCertificate } from '../../../lib/certificates/certificate.ts';
 import { formatGroupPrefix } from '../../../model/certificates/record-keys.ts';
 import { replaceValue } from '../../../model/certificates/register.ts';
+import { issueCertificate } from '../../../server/transport/tls/issue.ts';
 import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-authority.ts';
 import { startEtcd } from '../../support/etcd.ts';
+import { issueOdd } from '../../support/odd-certificates.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { rosterctlMain } from '../../support/roster.ts';
 import { type Build, DEBIAN_BUILDS, selectBuilds } from './builds.ts';
 import { HttpsRig, handshake, readStates, until } from './https-rig.ts';
 
 const PREFIX = formatGroupPrefix('default');
+const oddCa = await issueCertificate({ subject: { CN: 'odd CA' }, usage: 'ca', validityDays: 400 });
 
 describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
   let authority: TestCa | undefined;
@@ -59,9 +62,11 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
     'are merged with the directory, replaced and deleted with %s',
     async ([, build], context) => {
       const { rig, first, run, importFor, expectServed } = await open(build, context);
-      const own = issue('own.w.test');
+      // HAProxy would prefer the wildcard's key type.
+      const pem = issueOdd('own.w.test', 'rsa', oddCa);
+      const own = { pem, serial: new X509Certificate(pem).serialNumber };
       for (const { certificateDir } of rig.balancers) await writeFile(join(certificateDir, 'own.pem'), own.pem);
-      await first.register('web/1', ['*.w.test', 'a.w.test', 'own.w.test']);
+      await first.register('web/1', ['*.w.test', 'a.w.test']);
       const serial = await importFor('*.w.test');
       await Promise.all(
         rig.balancers.map((each) =>
@@ -73,14 +78,49 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
       expect(await first.ask('b.w.test', '/', { ca: authority!.cert })).toBe('web');
 
       await expectServed('a.w.test', await importFor('*.w.test'));
-      await until(async () =>
-        expect(await readStates(first)).toEqual({ '*.w.test': 'valid imported', 'own.w.test': 'valid directory' }),
-      );
+      await until(async () => expect(await readStates(first)).toMatchObject({ '*.w.test': 'valid imported' }));
       await run('delete', '*.w.test');
       for (const each of rig.balancers) await until(() => expect(handshake(each, 'b.w.test')).rejects.toThrow());
       await expectServed('own.w.test', own.serial);
+      expect(await first.ask('own.w.test', '/', { ca: oddCa.cert })).toBe('web');
     },
   );
+
+  it.for(selectBuilds([...DEBIAN_BUILDS, 'caddy-newest']))(
+    'block neither routes nor other certificates if %s rejects them',
+    async ([, build], context) => {
+      const { first } = await open(build, context);
+      const good = issue('good.test');
+      const odd = (['sha1', 'secp256k1', 'explicitCurve'] as const).map((kind) =>
+        issueOdd(`${kind}.test`, kind, oddCa),
+      );
+      for (const [at, pem] of [...odd, good.pem].entries())
+        await writeFile(join(first.certificateDir, `${at}.pem`), pem);
+      // At first, no route uses any of them.
+      await first.start([`--certificate-dir=${first.certificateDir}`]);
+      await first.register('web/1', ['sha1.test', 'secp256k1.test', 'explicitcurve.test', 'good.test']);
+      await first.applied();
+      expect(await first.ask('sha1.test')).toBe('web');
+      await until(async () => expect((await handshake(first, 'good.test')).serialNumber).toBe(good.serial));
+      if (build.proxy === 'caddy') expect(first.log).toContain('rejects the directory certificate for secp256k1.test');
+    },
+  );
+
+  it('are served after a restart without the key file, which is reported until it is back', async (context) => {
+    const { haproxy } = requirePeers(context, 'haproxy');
+    const { rig, first, importFor } = await open({ proxy: 'haproxy', program: haproxy }, context);
+    const flags = [`--secret-key-file=${rig.keyFile}`];
+    const readProblems = async () => (await first.readReport())?.routing?.certificateProblems;
+    await first.register('web/1', ['a.test']);
+    const serial = await importFor('a.test');
+    await first.start(flags);
+    await rm(rig.keyFile);
+    await first.start(flags, true);
+    expect((await handshake(first, 'a.test')).serialNumber).toBe(serial);
+    await until(async () => expect(await readProblems()).toEqual([expect.stringMatching(/key file .*no such file/)]));
+    await writeFile(rig.keyFile, rig.keyText, { mode: 0o600 });
+    await until(async () => expect(await readProblems()).toEqual([]));
+  });
 
   it('resist a writer without the key file, on etcd', async (context) => {
     const { haproxy, etcd } = requirePeers(context, 'haproxy', 'etcd');

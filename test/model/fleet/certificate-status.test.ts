@@ -47,6 +47,12 @@ it.each<[string, Keys, string]>([
     '1/2 not confirmed',
   ],
   [
+    'has been unreachable for longer than its report lasts',
+    buildProcessKeys('lb-2', { role: 'renderer', certificateGroup: 'default' }, false),
+    '1/2 not confirmed',
+  ],
+  ['is no load balancer', buildProcessKeys('lb-2', { role: 'renderer' }, false), '1/1 valid'],
+  [
     'is stale',
     { ...second(valid('a.test')), ...buildProcessKeys('lb-2', { role: 'renderer', stale }) },
     '1/2 not confirmed',

@@ -25,3 +25,14 @@ it('lists each certificate for its chosen names, in lines that HAProxy can read'
   expect(lines[0]).toBe('one.pem *.a.test');
   expect(lines.slice(1, -1).map((line) => line.split(' ').length - 1)).toEqual([50, 50, 20]);
 });
+
+it("excludes the hosts with their own certificate from a wildcard, within HAProxy's limits for a line", () => {
+  const format = (hosts: string[]) =>
+    formatCertificateList(new Map([['*.a.test', 'w.pem'], ...hosts.map((host) => [host, 'x.pem'] as const)])).split(
+      '\n',
+    )[0]!;
+  expect(format(['x.a.test', 'y.x.a.test', 'a.test'])).toBe('w.pem *.a.test !x.a.test');
+  const list = (label: string) => Array.from({ length: 3_000 }, (_, at) => `${label}${at}.a.test`);
+  expect(format(list('h')).split(' ').length).toBeLessThan(2_048);
+  expect(format(list('h'.repeat(59))).length).toBeLessThan(65_535);
+});

@@ -13,6 +13,8 @@ import { CERTIFICATES_MAX, type GroupRecord, type RecordContents } from '../../.
 import { mergeRegisters, replaceValue } from '../../../../model/certificates/register.ts';
 import { splitIntoChunks } from '../../../../model/nested-writes.ts';
 import { issueCertificate, type KeyPair } from '../../../../server/transport/tls/issue.ts';
+import { issueOdd } from '../../../support/odd-certificates.ts';
+import { requirePeers } from '../../../support/peers.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
@@ -93,6 +95,24 @@ describe.each(stores)('on %s', (storeName, start) => {
     await importText(bundle(leaf));
     states.push(await read('imported/a.test'));
     expect(states.reduce(mergeRegisters).current?.pem).toBe(bundle(leaf));
+  });
+
+  it.for([
+    ['sha1', 'signed with SHA-1'],
+    ['secp256k1', 'named curve'],
+    ['p224', 'named curve'],
+    ['explicitCurve', 'named curve'],
+    ['clientOnly', 'server authentication'],
+  ] as const)('rejects a certificate that is unusable because of %s', async ([kind, cause], context) => {
+    requirePeers(context, 'openssl');
+    expect((await importText(issueOdd('a.test', kind, ca) + ca.cert)).stderr).toContain(cause);
+    expect(await listPaths()).toEqual([]);
+  });
+
+  it('warns if it replaces a certificate that lasts longer', async () => {
+    await importText(bundle(leaf));
+    const { stderr } = await importText(bundle(await issue(['a.test'], Date.now() - DAY_MS)));
+    expect(stderr).toContain('was valid until');
   });
 
   it('deletes every certificate with the name, and the order', async () => {

@@ -1,0 +1,27 @@
+/** Decides which hosts Caddy serves over HTTPS. It obtains a certificate for each of them, unless one is loaded. */
+import type { RoutedSite } from '../../../lib/go-template/routes.ts';
+import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+import { isOrderable } from '../../routes/issuer/issuer.ts';
+
+/**
+ * Caddy issues certificates for these itself. A public wildcard would need a DNS challenge, and Caddy 2.10 and later would
+ * rely on it for the hosts under it.
+ */
+export const LOCAL_HOST = '[.](localhost|local|home[.]arpa)$';
+
+/** Matches the hosts that Caddy must not order, because Roster is going to. It keeps those that it already has in `dest`. */
+export function matchReservedHosts(domains: readonly string[], dest: string): (host: string) => boolean {
+  let current: ReadonlySet<string> | undefined;
+  return (host) => {
+    if (!isOrderable(host, domains)) return false;
+    current ??= new Set(readFileOrEmpty(dest).match(/(?<=https:\/\/)[\w.-]+/g));
+    return !current.has(host);
+  };
+}
+
+export function listHttpsHosts(sites: readonly RoutedSite[], isReserved: (host: string) => boolean): string[] {
+  const localHost = new RegExp(LOCAL_HOST);
+  const isManaged = ({ host, exact, routes }: RoutedSite): boolean =>
+    (exact || localHost.test(host)) && routes.some(({ inherited }) => !inherited) && !isReserved(host);
+  return sites.filter((site) => site.certificate !== '' || isManaged(site)).map(({ host }) => host);
+}

@@ -1,0 +1,44 @@
+import { expect, it } from 'vitest';
+import { LETS_ENCRYPT_STAGING as STAGING } from '../../../../confd/routes/certificates/settings.ts';
+import { describeDisagreement, electIssuer, findIncumbent } from '../../../../confd/routes/issuer/election.ts';
+
+const toMembers = (directories: (string | undefined)[]) =>
+  directories.map((directory, at) => ({
+    node: `lb${at}`,
+    digest: '',
+    ...(directory && { directory, domains: ['a.test'] }),
+  }));
+
+it.for<[string, (string | undefined)[], string | undefined, string | undefined]>([
+  ['the oldest member', ['a', 'a'], 'a', 'lb0'],
+  ['the oldest member of a new group', [STAGING, 'a'], undefined, 'lb0'],
+  ['a member that keeps the CA', ['b', 'a'], 'a', 'lb1'],
+  ['another CA once all members use it', ['b', 'b'], 'a', 'lb0'],
+  ['the real CA after staging', ['a'], STAGING, 'lb0'],
+  ['nobody rather than staging after a real CA', [STAGING], 'a', undefined],
+  ['no member without --acme-email', [undefined, 'b'], undefined, 'lb1'],
+])('elects %s', ([, directories, incumbent, node]) => {
+  expect(electIssuer(toMembers(directories), incumbent)?.node).toBe(node);
+});
+
+it('takes the CA of most unexpired certificates for the incumbent', () => {
+  const base = { pem: '', names: [], validFromMs: 0, validToMs: 9 };
+  const expired = { ...base, directory: 'old', validToMs: 1 };
+  const all = [
+    base,
+    base,
+    base,
+    expired,
+    expired,
+    expired,
+    ...['a', 'b', 'b'].map((directory) => ({ ...base, directory })),
+  ];
+  expect([findIncumbent(all, 5), findIncumbent(all, 10)]).toEqual(['b', undefined]);
+});
+
+it('names the members whose flags differ', () => {
+  expect(describeDisagreement(toMembers(['a', 'a']))).toBeUndefined();
+  expect(describeDisagreement(toMembers(['a', undefined, 'a']))).toMatch(
+    /: a for a.test on lb0, lb2; no --acme-email on lb1$/,
+  );
+});
