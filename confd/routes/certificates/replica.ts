@@ -6,7 +6,7 @@
  * - A record that the renderer cannot read is never overwritten or deleted.
  */
 import { mergeLimitStates } from '../../../model/certificates/limit-state.ts';
-import { isPathOf, type RecordKind, type RecordPath } from '../../../model/certificates/record-keys.ts';
+import { isPathOf, LIMITS_PATH, type RecordKind, type RecordPath } from '../../../model/certificates/record-keys.ts';
 import {
   type GroupRecord,
   isRecordOfKind,
@@ -39,6 +39,10 @@ function mergeRecords(a: GroupRecord, b: GroupRecord): GroupRecord {
   const content = mergeRegisters(a.content as Register<unknown>, b.content as Register<unknown>);
   return { path: a.path, content } as GroupRecord;
 }
+
+/** After this time, none of the register's versions is valid. */
+const findEnd = ({ current, retired }: Register<unknown>): number =>
+  Math.max(current?.rank ?? 0, retired[0]?.rank ?? 0);
 
 /** Merging a record with itself gives its canonical form. */
 const serialize = (record: GroupRecord): string => JSON.stringify(mergeRecords(record, record));
@@ -105,22 +109,29 @@ export class Replica {
 
   listCertificates(): Map<RecordPath, StoredCertificate> {
     const certificates = new Map<RecordPath, StoredCertificate>();
-    for (const record of this.#kept.values())
-      if (isRecordOfKind(record, 'imported', 'acme') && record.content.current !== undefined)
-        certificates.set(record.path, record.content.current);
+    for (const { path, content } of this.#listRegisters())
+      if (content.current !== undefined) certificates.set(path, content.current);
     return certificates;
   }
 
-  /** Lets go of the certificates that have expired and that no routed host uses, and of deletions that no longer matter. */
+  /**
+   * Lets go of the certificates that have expired and that no routed host uses, and of deletions that no longer matter. The
+   * local clock may be years ahead, so the records must confirm that the time has passed.
+   */
   expire(nowMs: number, isInUse: (path: RecordPath) => boolean): void {
-    for (const record of this.#kept.values()) {
-      if (!isRecordOfKind(record, 'imported', 'acme')) continue;
-      const { path, content } = record;
-      const endMs = Math.max(content.current?.rank ?? 0, content.retired[0]?.rank ?? 0);
-      if (endMs >= nowMs || isInUse(path)) this.#expired.delete(path);
+    const pastMs = Math.min(nowMs, this.#findConfirmedTime());
+    for (const { path, content } of this.#listRegisters()) {
+      if (findEnd(content) >= pastMs || isInUse(path)) this.#expired.delete(path);
       else if (!this.#expired.has(path)) this.#expired.set(path, { modRevision: this.getRevision(path) });
       else if (!this.#stored.has(path)) this.#forget(path);
     }
+  }
+
+  /** The earliest expiry that the records do not confirm to have passed. */
+  findUnconfirmedExpiry(): number {
+    const confirmedMs = this.#findConfirmedTime();
+    const ends = this.#listRegisters().map(({ content }) => findEnd(content));
+    return Math.min(...ends.filter((endMs) => endMs >= confirmedMs));
   }
 
   /** The writes that bring the store up to date. */
@@ -134,6 +145,16 @@ export class Replica {
       ...writes.map((path) => this.prepare(path, this.read(path))),
       ...deletions.map(([path]) => this.prepare(path, undefined)),
     ];
+  }
+
+  #listRegisters(): GroupRecord<'imported' | 'acme'>[] {
+    return [...this.#kept.values()].filter((record) => isRecordOfKind(record, 'imported', 'acme'));
+  }
+
+  /** The latest time that a CA has vouched for, in a response to the issuer or as the start of a certificate. */
+  #findConfirmedTime(): number {
+    const starts = this.#listRegisters().map(({ content }) => content.current?.validFromMs ?? 0);
+    return Math.max(this.read(LIMITS_PATH)?.horizonMs ?? 0, ...starts);
   }
 
   /** Returns the serialized result. */
