@@ -9,7 +9,7 @@ export type Progress =
   | { readonly kind: 'reserved' }
   | { readonly kind: 'polled'; readonly order: Order }
   | { readonly kind: 'issued'; readonly certificate: Certificate }
-  | { readonly kind: 'failed'; readonly reason: string; readonly retryAfterMs?: number | undefined };
+  | { readonly kind: 'failed'; readonly reason: string; readonly retryAtMs?: number };
 
 /** A step of the order `orderId`. */
 export type OrderCall = { readonly host: string; readonly orderId: string } & (
@@ -22,10 +22,8 @@ export type OrderCall = { readonly host: string; readonly orderId: string } & (
 
 export interface Save {
   readonly kind: 'save';
-  readonly host: string | undefined;
+  readonly host?: string;
   readonly changes: readonly Change[];
-  /** The order for which the changes reserve tokens. */
-  readonly reserves?: string;
   /** Logged if the changes are committed. */
   readonly event?: { readonly isFailure: boolean; readonly message: string; readonly fields: object };
 }
@@ -38,6 +36,9 @@ export type Action =
   | { readonly kind: 'check'; readonly host: string }
   /** Asks the CA when to renew the certificate of version `versionId`. */
   | { readonly kind: 'advise'; readonly host: string; readonly versionId: string; readonly pem: string };
+
+/** A number is the time at which to decide again. */
+export type Step = Action | number;
 
 /** Each action sets the fields that apply to it. */
 export interface Result {

@@ -14,17 +14,14 @@ const SHARE_FACTOR = 4;
 export const isFairShare = (held: number, left: number): boolean => left >= 1 && held < SHARE_FACTOR * left;
 
 /** `calls` pauses every request, and `orders` only new orders. */
-export type PauseName = 'calls' | 'orders';
+export const PAUSE_NAMES = ['calls', 'orders'] as const;
+export type PauseName = (typeof PAUSE_NAMES)[number];
 
 export interface Demand {
   readonly host: string;
+  /** From {@link findRegisteredDomain}. */
+  readonly domain: string;
   readonly service: string;
-}
-
-/** Tokens of a `domain` bucket that open orders are going to spend. */
-export interface Commitments {
-  readonly total: number;
-  readonly ofService: number;
 }
 
 export interface Shortage {
@@ -35,12 +32,23 @@ export interface Shortage {
 /** Without the Public Suffix List, `a.co.uk` and `b.co.uk` share a limit, which errs on the safe side. */
 export const findRegisteredDomain = (host: string): string => host.split('.').slice(-2).join('.');
 
-const NO_COMMITMENTS: Commitments = { total: 0, ofService: 0 };
+/** A bucket as of this round. */
+interface Bucket {
+  readonly key: string;
+  readonly intervalMs: number;
+  readonly fullAtMs: number;
+  /** Includes the claims. */
+  used: number;
+  /** Each service's part of the bucket. */
+  readonly parts: Map<string, Bucket>;
+}
 
 export class Budget {
   readonly #state: LimitState;
   readonly #settings: Pick<AcmeSettings, 'directory' | 'limits'>;
   readonly #nowMs: number;
+  /** By limit and subject. Thousands of hosts may ask for the same few buckets. */
+  readonly #buckets = new Map<LimitName, Map<string, Bucket>>();
 
   constructor(state: LimitState, settings: Pick<AcmeSettings, 'directory' | 'limits'>, nowMs: number) {
     this.#state = state;
@@ -48,60 +56,65 @@ export class Budget {
     this.#nowMs = nowMs;
   }
 
-  /** Returns the limit among `names` that lacks a token for the longest time. */
-  findShortage(names: readonly LimitName[], demand: Demand, commitments = NO_COMMITMENTS): Shortage | undefined {
-    let worst: Shortage | undefined;
+  /** Returns the first limit among `names` that has no token for the demand. */
+  findShortage(names: readonly LimitName[], demand: Demand): Shortage | undefined {
     for (const name of names) {
-      const waitMs = this.#measureWait(name, demand, name === 'domain' ? commitments : NO_COMMITMENTS);
-      if (waitMs > 0 && this.#nowMs + waitMs > (worst?.untilMs ?? 0))
-        worst = { limit: name, untilMs: this.#nowMs + waitMs };
+      const [bucket, part] = this.#listBuckets(name, demand);
+      if (bucket === undefined) continue;
+      const left = Math.max(1, Math.floor(this.#settings.limits[name]!.count * USABLE_SHARE)) - bucket.used;
+      const held = part?.used ?? 0;
+      if (isFairShare(held, left)) continue;
+      // Each interval returns one token to the bucket, and takes one off the service's count.
+      const intervals = Math.max(1 - left, (held - SHARE_FACTOR * left) / (SHARE_FACTOR + 1));
+      return { limit: name, untilMs: this.#nowMs + Math.floor(intervals * bucket.intervalMs) + 1 };
     }
-    return worst;
+    return undefined;
+  }
+
+  /** Sets aside one token for each limit, which {@link findShortage} then treats as spent. */
+  claim(names: readonly LimitName[], demand: Demand): void {
+    for (const name of names) for (const bucket of this.#listBuckets(name, demand)) bucket.used++;
   }
 
   /** Returns the state after taking one token for each limit. */
   spend(names: readonly LimitName[], demand: Demand): LimitState {
-    const entries = names.flatMap((name) => {
-      const limit = this.#settings.limits[name];
-      if (limit === undefined) return [];
-      return this.#listBuckets(name, demand).map((bucket) => {
-        const fullAtMs = Math.max(this.#state.fullAtMs[bucket] ?? 0, this.#nowMs) + measureInterval(limit);
-        return [bucket, fullAtMs] as const;
-      });
-    });
-    return this.#merge(Object.fromEntries(entries));
+    const buckets = names.flatMap((name) => this.#listBuckets(name, demand));
+    return this.#merge(
+      Object.fromEntries(buckets.map(({ key, fullAtMs, intervalMs }) => [key, fullAtMs + intervalMs])),
+    );
+  }
+
+  /** Returns the state as of now. */
+  refill(): LimitState {
+    return this.#merge({});
   }
 
   findPauseEnd(name: PauseName): number {
-    return this.#state.fullAtMs[this.#formatBucket('pause', name)] ?? 0;
+    return this.#state.fullAtMs[this.#formatKey('pause', name)] ?? 0;
   }
 
   pause(name: PauseName, untilMs: number): LimitState {
-    return this.#merge({ [this.#formatBucket('pause', name)]: untilMs });
+    return this.#merge({ [this.#formatKey('pause', name)]: untilMs });
   }
 
-  #measureWait(name: LimitName, demand: Demand, commitments: Commitments): number {
+  /** The CA's bucket, followed by the service's part of it if several hosts share it. Empty if the limit is not set. */
+  #listBuckets(name: LimitName, { host, domain, service }: Demand): Bucket[] {
     const limit = this.#settings.limits[name];
-    if (limit === undefined) return 0;
-    const intervalMs = measureInterval(limit);
-    const [used = 0, usedByService = 0] = this.#listBuckets(name, demand).map(
-      (bucket) => Math.max(0, (this.#state.fullAtMs[bucket] ?? 0) - this.#nowMs) / intervalMs,
-    );
-    const left = Math.max(1, Math.floor(limit.count * USABLE_SHARE)) - used - commitments.total;
-    const held = usedByService + commitments.ofService;
-    if (isFairShare(held, left)) return 0;
-    // Each interval returns one token to the bucket, and takes one off the service's count.
-    return Math.floor(Math.max(1 - left, (held - SHARE_FACTOR * left) / (SHARE_FACTOR + 1)) * intervalMs) + 1;
+    if (limit === undefined) return [];
+    const subject = name === 'orders' ? '' : name === 'domain' ? domain : host;
+    const buckets = getOrCreate(this.#buckets, name, () => new Map<string, Bucket>());
+    const bucket = getOrCreate(buckets, subject, () => this.#readBucket(this.#formatKey(name, subject), limit));
+    if (name === 'host' || name === 'failures') return [bucket];
+    return [bucket, getOrCreate(bucket.parts, service, () => this.#readBucket(`${bucket.key} ${service}`, limit))];
   }
 
-  /** The CA's bucket, followed by the service's part of it if several hosts share it. */
-  #listBuckets(name: LimitName, { host, service }: Demand): string[] {
-    if (name === 'host' || name === 'failures') return [this.#formatBucket(name, host)];
-    const bucket = this.#formatBucket(name, name === 'domain' ? findRegisteredDomain(host) : '');
-    return [bucket, `${bucket} ${service}`];
+  #readBucket(key: string, { count, periodMs }: Limit): Bucket {
+    const intervalMs = Math.ceil(periodMs / count);
+    const fullAtMs = Math.max(this.#state.fullAtMs[key] ?? 0, this.#nowMs);
+    return { key, intervalMs, fullAtMs, used: (fullAtMs - this.#nowMs) / intervalMs, parts: new Map() };
   }
 
-  #formatBucket(name: string, subject: string): string {
+  #formatKey(name: string, subject: string): string {
     return `${this.#settings.directory} ${name} ${subject}`;
   }
 
@@ -110,4 +123,10 @@ export class Budget {
   }
 }
 
-const measureInterval = ({ count, periodMs }: Limit): number => Math.ceil(periodMs / count);
+function getOrCreate<Key, Value>(map: Map<Key, Value>, key: Key, create: () => Value): Value {
+  const known = map.get(key);
+  if (known !== undefined) return known;
+  const value = create();
+  map.set(key, value);
+  return value;
+}

@@ -3,66 +3,69 @@ import type { AcmeError } from '../../../lib/acme/authority.ts';
 import { DAY_MS } from '../../../model/certificates/validity.ts';
 import type { Action } from './actions.ts';
 import type { PauseName } from './budget.ts';
-import type { Step } from './order.ts';
-import { CONNECTION_MS, ORDER_PAUSE_MS_MAX, type Timing } from './timing.ts';
+import type { Round } from './round.ts';
+import type { Timing } from './timing.ts';
 
+/** The directory and the CA's clock are read this often. */
+const CONNECTION_MS = 6 * 3_600_000;
+/** A rate limit may apply to the whole account, so it briefly delays the orders for other hosts too. */
+const ORDER_PAUSE_MS_MAX = 60_000;
 /** A single failure may be a lost packet. */
 const REPORTED_FAILURES_MIN = 3;
 
 export class Connection {
-  /** Until when the CA has asked not to be called. */
+  /** Until when the CA has asked this issuer not to call it. */
   readonly pauses: Record<PauseName, number> = { calls: 0, orders: 0 };
   #hasClock = false;
-  #isUsable = false;
-  #isConnecting = false;
-  #nextMs = Number.NEGATIVE_INFINITY;
+  #nextMs = 0;
   #outage: { readonly sinceMs: number; readonly failures: number; readonly error: AcmeError } | undefined;
 
-  /** Until the CA has responded, the time is the local clock's, which must not reach a record. */
+  /** Until the first connection, the time has an arbitrary origin, and must not be compared with a record's. */
   get hasClock(): boolean {
     return this.#hasClock;
   }
 
-  get isUsable(): boolean {
-    return this.#isUsable;
-  }
-
   get problem(): string | undefined {
-    const outage = this.#outage;
-    if (outage === undefined || this.#isUsable) return undefined;
-    const isCertain = outage.error.kind === 'rejected' || outage.error.retryAfterMs !== undefined;
-    return isCertain || outage.failures >= REPORTED_FAILURES_MIN ? outage.error.message : undefined;
+    if (this.#outage === undefined) return undefined;
+    const { error, failures } = this.#outage;
+    const isCertain = error.kind === 'rejected' || error.retryAfterMs !== undefined;
+    return isCertain || failures >= REPORTED_FAILURES_MIN ? error.message : undefined;
   }
 
+  /** The time during which the CA has asked for a pause does not count, because another renderer would fare no better. */
   measureOutage(nowMs: number): number {
-    return this.#outage === undefined || this.#isUsable ? 0 : nowMs - this.#outage.sinceMs;
+    return this.#outage === undefined ? 0 : Math.max(0, nowMs - Math.max(this.#outage.sinceMs, this.pauses.calls));
   }
 
-  decide(nowMs: number): Step | undefined {
-    if (this.#isConnecting) return undefined;
-    return nowMs < this.#nextMs ? this.#nextMs : { kind: 'connect' };
+  /** Connects when that is due, and blocks the other calls while the CA is unusable. */
+  maintain(round: Round): void {
+    const isPaused = this.#isPaused(round, 'calls');
+    if (!isPaused && !round.waitsUntil(this.#nextMs)) round.take({ kind: 'connect' });
+    if (isPaused || this.#outage !== undefined) round.block('advise', 'order');
   }
 
-  begin(): void {
-    this.#isConnecting = true;
+  acceptsOrders(round: Round): boolean {
+    return this.#outage === undefined && !this.#isPaused(round, 'calls') && !this.#isPaused(round, 'orders');
   }
 
   record({ kind }: Action, error: AcmeError | undefined, nowMs: number, timing: Timing): void {
-    if (kind === 'connect') this.#isConnecting = false;
     const retryAfterMs = Math.min(error?.retryAfterMs ?? 0, DAY_MS);
     if (error !== undefined && (kind === 'connect' || error.kind === 'unavailable')) {
       if (retryAfterMs > 0) this.pauses.calls = Math.max(this.pauses.calls, nowMs + retryAfterMs);
       // Calls that were in progress together count as one failure.
-      if (kind !== 'connect' && !this.#isUsable) return;
+      if (kind !== 'connect' && this.#outage !== undefined) return;
       const { sinceMs = nowMs, failures = 0 } = this.#outage ?? {};
       this.#outage = { sinceMs, failures: failures + 1, error };
-      this.#isUsable = false;
-      this.#nextMs = nowMs + Math.max(timing.afterFailedCall(failures + 1), retryAfterMs);
+      this.#nextMs = nowMs + timing.afterFailedCall(failures + 1);
     } else if (kind === 'connect') {
-      this.#hasClock = this.#isUsable = true;
+      this.#hasClock = true;
       this.#outage = undefined;
       this.#nextMs = nowMs + CONNECTION_MS;
     } else if (kind === 'create' && error?.kind === 'rate-limited')
       this.pauses.orders = nowMs + Math.min(retryAfterMs || ORDER_PAUSE_MS_MAX, ORDER_PAUSE_MS_MAX);
+  }
+
+  #isPaused(round: Round, name: PauseName): boolean {
+    return round.waitsUntil(Math.max(this.pauses[name], this.#hasClock ? round.budget.findPauseEnd(name) : 0));
   }
 }

@@ -5,7 +5,8 @@ import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import type { Change } from '../certificates/replica.ts';
 import type { Action, Result, Save } from './actions.ts';
-import type { Issuer, IssuerView } from './issuer.ts';
+import type { Issuer } from './issuer.ts';
+import type { IssuerView } from './view.ts';
 
 /** Timers stand still while a host is suspended. */
 const IDLE_MS_MAX = 600_000;
@@ -28,14 +29,16 @@ export class IssuerDriver {
   readonly issuer: Issuer;
   readonly #deps: DriverDeps;
   readonly #task = new ScheduledTask(() => this.#runRound(), { unref: true });
+  #hasConnected = false;
 
   constructor(issuer: Issuer, deps: DriverDeps) {
     this.issuer = issuer;
     this.#deps = deps;
   }
 
+  /** The CA's time. Until that is known, the monotonic clock stands in, because the local one may be wrong or jump. */
   get nowMs(): number {
-    return Math.floor(this.#deps.authority.nowMs());
+    return Math.floor(this.#hasConnected ? this.#deps.authority.nowMs() : performance.now());
   }
 
   /** Call this at the start, and whenever the hosts or the replica change. */
@@ -73,6 +76,7 @@ export class IssuerDriver {
         return { checkFailure: await this.#deps.check(action.host) };
       case 'connect':
         await authority.connect();
+        this.#hasConnected = true;
         return {};
       case 'advise':
         return { window: await authority.readRenewalWindow(action.pem) };

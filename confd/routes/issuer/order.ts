@@ -1,5 +1,5 @@
 /**
- * Takes an open order one step further. Each step follows from the saved record and from what the CA last said, so a new
+ * Takes the open orders one step further. Each step follows from the saved record and from what the CA last said, so a new
  * issuer resumes where its predecessor stopped.
  *
  *     reserved -> create -> save the URL -> validate -> count -> finalize -> download -> save the certificate
@@ -9,120 +9,154 @@ import type { Certificate } from '../../../lib/certificates/certificate.ts';
 import { LIMITS_PATH } from '../../../model/certificates/record-keys.ts';
 import type { OpenOrder, OrderRecord } from '../../../model/certificates/records.ts';
 import { knowsVersion, replaceValue } from '../../../model/certificates/register.ts';
-import { measureLifetime } from '../../../model/certificates/validity.ts';
-import type { Replica } from '../certificates/replica.ts';
+import { DAY_MS, measureLifetime } from '../../../model/certificates/validity.ts';
 import type { LimitName } from '../certificates/settings.ts';
-import type { Action, Progress, Save } from './actions.ts';
-import type { Budget, Demand } from './budget.ts';
+import type { Save, Step } from './actions.ts';
+import type { Attempt } from './attempt.ts';
+import type { HostState } from './host-state.ts';
+import type { Round } from './round.ts';
 import { RETRY_AFTER_MS_MAX, Timing } from './timing.ts';
+import { describeUnready } from './view.ts';
 
 /** The Date header is truncated to seconds, and may come from another of the CA's servers. */
 const CLOCK_TOLERANCE_MS = 5_000;
+/** Let's Encrypt treats an order as a renewal for 120 days after the last issuance. An order can stay open for seven. */
+const RENEWAL_MS_MAX = 110 * DAY_MS;
+/** The CA spends its tokens at issuance. If that is delayed for longer, the budget has refilled too early. */
+const COUNT_VALID_MS = 3 * 3_600_000;
 
-export interface OrderContext extends Demand {
-  readonly nowMs: number;
-  readonly directory: string;
-  readonly replica: Replica;
-  readonly budget: Budget;
-  readonly timing: Timing;
+export interface OpenHost {
+  readonly state: HostState;
   readonly record: OrderRecord;
   readonly order: OpenOrder;
-  readonly progress: Progress | undefined;
-  /** The CA's identifier of the current certificate, if it knows one. */
-  readonly certificateId: string | undefined;
-  /** The load balancers that are not known to answer the host's challenge. */
-  readonly unready: readonly string[];
+  readonly attempt: Attempt;
+  /** Unset if the host has lost its route, or has got another certificate. Its order then rests. */
+  readonly isWanted: boolean;
 }
 
-/** A number is the time at which to ask again. */
-export type Step = Action | number;
-
-/** Let's Encrypt exempts a host for which it has issued before from the limit per domain. */
-export function listIssuanceLimits(replica: Replica, host: string, directory: string): LimitName[] {
-  return replica.read(`acme/${host}` as const)?.current?.directory === directory ? ['host'] : ['host', 'domain'];
+/** Renewals are exempt from the limit per domain. */
+export function listIssuanceLimits(round: Round, state: HostState): LimitName[] {
+  const current = round.replica.read(state.registerPath)?.current;
+  const isRenewal =
+    current?.directory === round.settings.directory && round.nowMs < current.validFromMs + RENEWAL_MS_MAX;
+  return isRenewal ? ['host'] : ['domain', 'host'];
 }
 
-export function advanceOrder(context: OrderContext): Step {
-  const { host, nowMs, record, order, progress, timing } = context;
-  const call = { host, orderId: order.id };
-  if (isObsolete(context)) return saveRecord(context, { ...record, order: undefined });
-  if (progress?.kind === 'failed') return fail(context, progress.reason, progress.retryAfterMs);
-  if (progress?.kind === 'issued') return complete(context, progress.certificate);
-  if (order.url !== undefined)
-    return progress?.kind === 'polled'
-      ? followStatus(context, progress.order)
-      : { kind: 'poll', ...call, url: order.url };
+/** Whether this issuer has reserved or created the order, and has not saved the outcome. */
+export const isStarting = ({ order, attempt, isWanted }: OpenHost): boolean =>
+  order.url === undefined && attempt.progress !== undefined && (isWanted || attempt.progress.kind !== 'reserved');
+
+/** Creates an order only while no other one's URL is unsaved, so a kill loses at most one. */
+export function advanceOrders(round: Round, open: readonly OpenHost[], mayCreate: boolean): void {
+  const isUnsaved = ({ state, order, attempt }: OpenHost): boolean =>
+    round.findRunning(state.host)?.kind === 'create' ||
+    (order.url === undefined && attempt.progress?.kind === 'polled');
+  for (const entry of open) {
+    const { state, record, attempt } = entry;
+    const reason = attempt.failure ?? record.error;
+    state.obstacle = reason === undefined ? undefined : { reason };
+    if (round.findRunning(state.host) !== undefined) continue;
+    const step = saveOutcome(round, entry) ?? proceed(round, entry);
+    const isCreation = typeof step === 'object' && step.kind === 'create';
+    if (!isCreation || (mayCreate && !open.some(isUnsaved))) round.take(step);
+  }
+}
+
+/** What the CA has said is saved at once, whether or not the order can continue. */
+function saveOutcome(round: Round, entry: OpenHost): Step | undefined {
+  const { record, order, attempt } = entry;
+  const { progress } = attempt;
+  if (isObsolete(round, entry)) return saveRecord(round, entry, { ...record, order: undefined });
+  if (progress?.kind === 'failed') return fail(round, entry, progress.reason, progress.retryAtMs);
+  if (progress?.kind === 'issued') return complete(round, entry, progress.certificate);
+  if (order.url !== undefined) return undefined;
   if (progress?.kind === 'polled')
-    return saveRecord(context, { ...record, order: { ...order, url: progress.order.url } });
-  const abandonMs = order.startedMs + timing.creationMs;
-  if (nowMs >= abandonMs) return saveRecord(context, { ...record, order: undefined });
-  if (progress === undefined) return abandonMs;
+    return saveRecord(round, entry, { ...record, order: { ...order, url: progress.order.url } });
+  if (round.waitsUntil(order.startedMs + round.timing.creationMs)) return undefined;
+  return saveRecord(round, entry, { ...record, order: undefined });
+}
+
+function proceed(round: Round, entry: OpenHost): Step | undefined {
+  const { state, record, order, attempt } = entry;
+  const { progress } = attempt;
+  const call = { host: state.host, orderId: order.id };
+  if (!entry.isWanted || round.waitsUntil(attempt.notBeforeMs)) return undefined;
+  if (progress?.kind === 'polled') return followStatus(round, entry, progress.order);
+  if (order.url !== undefined) return { kind: 'poll', ...call, url: order.url };
+  if (progress?.kind !== 'reserved') return undefined;
   // The CA may have rejected the last order because it does not know the certificate.
-  return { kind: 'create', ...call, replaces: record.failures === 0 ? context.certificateId : undefined };
+  const replaces = record.failures === 0 ? state.renewal.findCertificateId(order.baseId) : undefined;
+  return { kind: 'create', ...call, replaces };
 }
 
 /** A restored or replayed record must not bring back an earlier certificate. */
-function isObsolete({ host, replica, order }: OrderContext): boolean {
-  const register = replica.read(`acme/${host}` as const);
+function isObsolete(round: Round, { state, order }: OpenHost): boolean {
+  const register = round.replica.read(state.registerPath);
   return order.baseId !== (register?.current?.id ?? '') || (register !== undefined && knowsVersion(register, order.id));
 }
 
-function followStatus(context: OrderContext, polled: Order): Step {
-  const { host, nowMs, order, timing } = context;
-  const call = { host, orderId: order.id };
+function followStatus(round: Round, entry: OpenHost, polled: Order): Step | undefined {
+  const { state, order } = entry;
+  const call = { host: state.host, orderId: order.id };
   const { status, certificateUrl, error = 'the CA has rejected the order' } = polled;
-  if (status === 'invalid') return fail(context, error);
-  if (status === 'valid' && certificateUrl !== undefined)
-    return { kind: 'download', ...call, url: certificateUrl, key: order.key };
-  if (nowMs >= order.startedMs + timing.orderMs) return fail(context, `the order timed out while it was ${status}`);
+  if (status === 'invalid') return fail(round, entry, error);
+  if (certificateUrl !== undefined) return { kind: 'download', ...call, url: certificateUrl, key: order.key };
   if (status === 'pending') return { kind: 'validate', ...call, order: polled };
   if (status !== 'ready') return { kind: 'poll', ...call, url: polled.url };
-  return order.isCounted ? { kind: 'finalize', ...call, order: polled, key: order.key } : count(context);
+  const isCounted = order.isCounted && round.nowMs < order.startedMs + COUNT_VALID_MS;
+  return isCounted ? { kind: 'finalize', ...call, order: polled, key: order.key } : count(round, entry);
 }
 
 /** Like the CA, counts only the certificates that are issued, so that failing hosts use up no weekly limit. */
-function count(context: OrderContext): Step {
-  const { host, directory, replica, budget, record, order, timing } = context;
-  const limits = listIssuanceLimits(replica, host, directory);
-  const shortage = budget.findShortage(limits, context);
-  if (shortage !== undefined) return Math.min(shortage.untilMs, order.startedMs + timing.orderMs);
-  const save = saveRecord(context, { ...record, order: { ...order, isCounted: true } });
-  return { ...save, changes: [...save.changes, replica.prepare(LIMITS_PATH, budget.spend(limits, context))] };
+function count(round: Round, entry: OpenHost): Step | undefined {
+  const { nowMs, replica, budget } = round;
+  const { state, record, order } = entry;
+  // Tokens are not spent on a call that cannot follow.
+  if (!round.hasSlot('order')) return undefined;
+  const limits = listIssuanceLimits(round, state);
+  const shortage = budget.findShortage(limits, state);
+  if (shortage !== undefined) {
+    state.obstacle = { reason: `waiting for the rate limit "${shortage.limit}"`, retryAtMs: shortage.untilMs };
+    return shortage.untilMs;
+  }
+  const save = saveRecord(round, entry, { ...record, order: { ...order, isCounted: true, startedMs: nowMs } });
+  return { ...save, changes: [...save.changes, replica.prepare(LIMITS_PATH, budget.spend(limits, state))] };
 }
 
-function complete(context: OrderContext, certificate: Certificate): Step {
-  const { host, nowMs, directory, replica, order, timing } = context;
+function complete(round: Round, entry: OpenHost, certificate: Certificate): Step {
+  const { nowMs, replica, timing } = round;
+  const { directory } = round.settings;
+  const { host } = entry.state;
   const { names, validFromMs, validToMs } = certificate;
   if (!names.includes(host) || validToMs <= nowMs || validFromMs > nowMs + timing.orderMs)
-    return fail(context, 'the CA has issued a certificate that is not valid for the host');
+    return fail(round, entry, 'the CA has issued a certificate that is not valid for the host');
   if (validFromMs > nowMs + CLOCK_TOLERANCE_MS) return validFromMs;
-  const path = `acme/${host}` as const;
-  const register = replaceValue(replica.read(path), { ...certificate, directory, id: order.id, rank: validToMs });
+  const version = { ...certificate, directory, id: entry.order.id, rank: validToMs };
+  const register = replaceValue(replica.read(entry.state.registerPath), version);
   const retryAtMs = nowMs + new Timing(measureLifetime(certificate)).restMs;
-  const save = saveRecord(context, { directory, failures: 0, retryAtMs });
+  const save = saveRecord(round, entry, { directory, failures: 0, retryAtMs });
   const fields = { host, expires: new Date(validToMs).toISOString() };
   return {
     ...save,
-    changes: [...save.changes, replica.prepare(path, register)],
+    changes: [...save.changes, replica.prepare(entry.state.registerPath, register)],
     event: { isFailure: false, message: 'certificate issued', fields },
   };
 }
 
-function fail(context: OrderContext, reason: string, retryAfterMs = 0): Save {
-  const { host, nowMs, directory, record, timing, unready } = context;
-  const failures = record.failures + 1;
-  const retryAtMs = nowMs + Math.max(timing.afterFailedOrder(failures), Math.min(retryAfterMs, RETRY_AFTER_MS_MAX));
-  const error = reason + describeUnready(unready);
+function fail(round: Round, entry: OpenHost, reason: string, suggestedAtMs = 0): Save {
+  const { nowMs, settings, timing, view } = round;
+  const { host } = entry.state;
+  const failures = entry.record.failures + 1;
+  const backoffEndMs = nowMs + timing.afterFailedOrder(failures);
+  const retryAtMs = Math.max(backoffEndMs, Math.min(suggestedAtMs, nowMs + RETRY_AFTER_MS_MAX));
+  const error = reason + describeUnready(view.listUnready(host));
   const fields = { host, error, nextAttempt: new Date(retryAtMs).toISOString() };
   return {
-    ...saveRecord(context, { directory, failures, retryAtMs, error }),
+    ...saveRecord(round, entry, { directory: settings.directory, failures, retryAtMs, error }),
     event: { isFailure: true, message: 'cannot obtain a certificate', fields },
   };
 }
 
-export const describeUnready = (nodes: readonly string[]): string =>
-  nodes.length === 0 ? '' : `; not confirmed to answer the challenge: ${nodes.slice(0, 10).join(', ')}`;
-
-function saveRecord({ host, replica }: OrderContext, record: OrderRecord): Save {
-  return { kind: 'save', host, changes: [replica.prepare(`orders/${host}` as const, record)] };
+function saveRecord({ replica }: Round, { state }: OpenHost, record: OrderRecord): Save {
+  return { kind: 'save', host: state.host, changes: [replica.prepare(state.recordPath, record)] };
 }

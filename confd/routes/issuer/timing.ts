@@ -16,13 +16,6 @@ const HOUR_MS = 3_600_000;
 export const DEFAULT_LIFETIME_MS = 90 * DAY_MS;
 /** Limit on a CA's Retry-After, which is the period of Let's Encrypt's longest limit. */
 export const RETRY_AFTER_MS_MAX = 7 * DAY_MS;
-/** A rate limit may apply to the whole account, so it briefly delays the orders for other hosts too. */
-export const ORDER_PAUSE_MS_MAX = MINUTE_MS;
-export const SAVE_RETRY_MS = SECOND_MS;
-/** The directory and the CA's clock are read this often. */
-export const CONNECTION_MS = 6 * HOUR_MS;
-/** How long a passed test challenge counts. */
-export const CHECK_VALID_MS = 5 * MINUTE_MS;
 /** Renewals fall on this many instants per lifetime. Let's Encrypt's window is as wide as the gap between two. */
 const BATCHES_PER_LIFETIME = 50;
 
@@ -46,7 +39,7 @@ export class Timing {
     return this.#scale(MINUTE_MS, 20);
   }
 
-  /** An order that is not finalized by then is abandoned. */
+  /** How long an issuer waits for the CA to complete an order. */
   get orderMs(): number {
     return this.#scale(HOUR_MS, 4);
   }
@@ -68,6 +61,10 @@ export class Timing {
   /** For test challenges and for calls, which cost no token. */
   afterFailedCall(failures: number): number {
     return backOff(this.#scale(2 * SECOND_MS, 100), failures, this.#scale(5 * MINUTE_MS, 30));
+  }
+
+  afterFailedSave(failures: number): number {
+    return backOff(SECOND_MS, failures, this.#scale(30 * SECOND_MS, 100));
   }
 
   /** A validation or an issuance that has taken longer is polled less often. */

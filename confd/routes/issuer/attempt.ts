@@ -1,0 +1,62 @@
+/** What this issuer has learned about an open order beyond its record, and when it may ask the CA again. */
+import { DAY_MS } from '../../../model/certificates/validity.ts';
+import type { OrderCall, Progress, Result } from './actions.ts';
+import type { Timing } from './timing.ts';
+
+export class Attempt {
+  readonly orderId: string;
+  #progress: Progress | undefined;
+  #notBeforeMs = 0;
+  #failure: { readonly count: number; readonly reason: string } | undefined;
+  /** Counts only the pauses between calls, so that an outage or a change of issuer makes no order time out. */
+  #waitedMs = 0;
+
+  constructor(orderId: string, progress?: Progress) {
+    this.orderId = orderId;
+    this.#progress = progress;
+  }
+
+  get progress(): Progress | undefined {
+    return this.#progress;
+  }
+
+  get notBeforeMs(): number {
+    return this.#notBeforeMs;
+  }
+
+  /** Why the current step is being retried. */
+  get failure(): string | undefined {
+    return this.#failure?.reason;
+  }
+
+  record({ kind }: OrderCall, result: Result, nowMs: number, timing: Timing): void {
+    const { error, progress } = result;
+    const retryAfterMs = (error ?? result).retryAfterMs ?? 0;
+    const hasTimedOut = this.#waitedMs >= timing.orderMs;
+    this.#progress = progress;
+    if (error !== undefined) {
+      // A failed request may have created an order, so it is never repeated without a new token.
+      if (kind === 'create' || error.kind === 'rejected' || hasTimedOut)
+        this.#progress = { kind: 'failed', reason: error.message, retryAtMs: nowMs + retryAfterMs };
+      this.#failure = { count: (this.#failure?.count ?? 0) + 1, reason: error.message };
+      this.#pause(nowMs, timing.afterFailedCall(this.#failure.count), retryAfterMs);
+      return;
+    }
+    // A successful poll says nothing about the step that has failed.
+    if (kind !== 'poll') this.#failure = undefined;
+    if (!isLeftToAuthority(kind, progress)) return;
+    if (hasTimedOut) this.#progress = { kind: 'failed', reason: 'the CA has not completed the order in time' };
+    this.#pause(nowMs, timing.betweenPolls(this.#waitedMs), retryAfterMs);
+  }
+
+  #pause(nowMs: number, delayMs: number, retryAfterMs: number): void {
+    this.#waitedMs += delayMs;
+    this.#notBeforeMs = nowMs + Math.max(delayMs, Math.min(retryAfterMs, DAY_MS));
+  }
+}
+
+function isLeftToAuthority(kind: OrderCall['kind'], progress: Progress | undefined): boolean {
+  if (progress?.kind !== 'polled') return kind === 'validate';
+  const { status } = progress.order;
+  return kind === 'finalize' ? status !== 'valid' && status !== 'invalid' : status === 'processing';
+}

@@ -1,0 +1,91 @@
+/** One pass of the issuer over its hosts: what it reads, the actions that it starts, and when the next pass is due. */
+import { NO_USAGE } from '../../../model/certificates/limit-state.ts';
+import { LIMITS_PATH, type RecordPath } from '../../../model/certificates/record-keys.ts';
+import type { OrderRecord } from '../../../model/certificates/records.ts';
+import type { Replica } from '../certificates/replica.ts';
+import type { AcmeSettings } from '../certificates/settings.ts';
+import type { Action, Step } from './actions.ts';
+import { Budget } from './budget.ts';
+import type { Timing } from './timing.ts';
+import type { IssuerView } from './view.ts';
+
+/**
+ * Limits on the actions in progress. Saves do not overlap, because most of them write the same record. Advice has slots of
+ * its own, because a new issuer asks about every certificate, and the orders must not wait for that.
+ */
+const SLOTS = { connect: 1, save: 1, check: 16, advise: 4, order: 8 } as const;
+type Slot = keyof typeof SLOTS;
+
+const toSlot = (action: Action): Slot => ('orderId' in action ? 'order' : action.kind);
+
+export interface RoundSources {
+  readonly settings: AcmeSettings;
+  readonly replica: Replica;
+  readonly timing: Timing;
+  readonly running: Iterable<Action>;
+}
+
+export class Round {
+  readonly view: IssuerView;
+  readonly nowMs: number;
+  readonly settings: AcmeSettings;
+  readonly replica: Replica;
+  readonly timing: Timing;
+  readonly budget: Budget;
+  readonly actions: Action[] = [];
+  wakeAtMs = Number.POSITIVE_INFINITY;
+  readonly #free: Record<Slot, number> = { ...SLOTS };
+  /** A host has at most one action in progress. */
+  readonly #running = new Map<string, Action>();
+
+  constructor(view: IssuerView, { settings, replica, timing, running }: RoundSources) {
+    this.view = view;
+    this.nowMs = view.nowMs;
+    this.settings = settings;
+    this.replica = replica;
+    this.timing = timing;
+    this.budget = new Budget(replica.read(LIMITS_PATH) ?? NO_USAGE, settings, view.nowMs);
+    for (const action of running) this.#occupy(action);
+  }
+
+  /** Starts the action if its host is idle and a slot is free. Otherwise, another action's result leads to a new round. */
+  take(step: Step | undefined): void {
+    if (typeof step === 'number') this.waitsUntil(step);
+    if (typeof step !== 'object' || !this.hasSlot(toSlot(step))) return;
+    if (step.host !== undefined && this.#running.has(step.host)) return;
+    this.#occupy(step);
+    this.actions.push(step);
+  }
+
+  /** Returns whether `atMs` is in the future, and if so, schedules a round for then. */
+  waitsUntil(atMs: number): boolean {
+    if (atMs <= this.nowMs) return false;
+    this.wakeAtMs = Math.min(this.wakeAtMs, atMs);
+    return true;
+  }
+
+  hasSlot(slot: Slot): boolean {
+    return this.#free[slot] > 0;
+  }
+
+  /** Starts no more actions of these kinds. */
+  block(...slots: Slot[]): void {
+    for (const slot of slots) this.#free[slot] = 0;
+  }
+
+  findRunning(host: string): Action | undefined {
+    return this.#running.get(host);
+  }
+
+  /** The progress with another CA does not count. */
+  readRecord(path: RecordPath<'orders'>): OrderRecord {
+    const { directory } = this.settings;
+    const record = this.replica.read(path);
+    return record?.directory === directory ? record : { directory, failures: 0, retryAtMs: 0 };
+  }
+
+  #occupy(action: Action): void {
+    this.#free[toSlot(action)]--;
+    if (action.host !== undefined) this.#running.set(action.host, action);
+  }
+}

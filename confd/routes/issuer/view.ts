@@ -1,0 +1,29 @@
+/** What the issuer knows about the routes, and what it reports about them. */
+import type { Validity } from '../../../model/certificates/validity.ts';
+import { isInDomains } from '../../../model/routes/policy.ts';
+import { isWildcard } from '../../../model/routes/route.ts';
+
+export interface RoutedHost {
+  readonly service: string;
+  /** The certificates for the host that Roster does not renew. */
+  readonly external: readonly Validity[];
+}
+
+export interface IssuerView {
+  readonly nowMs: number;
+  readonly hosts: ReadonlyMap<string, RoutedHost>;
+  /** Returns the load balancers that are not known to answer the host's challenge. */
+  listUnready(host: string): readonly string[];
+}
+
+/** Why a host that needs a certificate has none yet. */
+export interface Obstacle {
+  readonly reason: string;
+  readonly retryAtMs?: number | undefined;
+}
+
+export const isOrderable = (host: string, domains: readonly string[]): boolean =>
+  !isWildcard(host) && isInDomains(host, domains);
+
+export const describeUnready = (nodes: readonly string[]): string =>
+  nodes.length === 0 ? '' : `; not confirmed to answer the challenge: ${nodes.slice(0, 10).join(', ')}`;
