@@ -3,7 +3,7 @@
  * patch its source.
  */
 import { execFile } from 'node:child_process';
-import { copyFile, mkdtemp, rm } from 'node:fs/promises';
+import { copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -20,23 +20,24 @@ export interface CommandResult {
 
 export interface CompiledSimulator {
   readonly folder: string;
-  /** Runs `npm run sim -- ARGS`. */
+  /** Runs `npm run sim -- ARGS`, or `npm run sim:issuer -- ARGS`. */
   runSimulator(...args: string[]): Promise<CommandResult>;
   remove(): Promise<void>;
 }
 
-export async function compileSimulator(): Promise<CompiledSimulator> {
+export async function compileSimulator(name: 'cluster' | 'issuer' = 'cluster'): Promise<CompiledSimulator> {
   const directory = await mkdtemp(join(tmpdir(), 'roster-sim-'));
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
   // Skip type checking, which `npm run check` covers.
   const options = ['--noCheck', '--outDir', directory, '--tsBuildInfoFile', join(directory, '.tsbuildinfo')];
-  await run(tsc, ['-p', join(ROOT, 'test', 'simulation', 'cluster', 'tsconfig.json'), ...options]);
+  await run(tsc, ['-p', join(ROOT, 'test', 'simulation', name, 'tsconfig.json'), ...options]);
   // package.json marks the output as ES modules.
   await copyFile(join(ROOT, 'package.json'), join(directory, 'package.json'));
+  await symlink(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
   return {
     folder: directory,
     async runSimulator(...args) {
-      const main = join(directory, 'test', 'simulation', 'cluster', 'main.js');
+      const main = join(directory, 'test', 'simulation', name, 'main.js');
       try {
         const { stdout, stderr } = await run(process.execPath, [main, ...args], { maxBuffer: OUTPUT_BYTES_MAX });
         return { code: 0, output: stdout + stderr };
