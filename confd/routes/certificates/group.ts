@@ -22,6 +22,7 @@ import {
 } from '../../../model/certificates/record-keys.ts';
 import type { GroupRecord } from '../../../model/certificates/records.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { splitIntoChunks } from '../../../model/nested-writes.ts';
 import type { Change, Replica, StoredRecord } from './replica.ts';
 
 /** Limit on the wait for the first list, and for the watch to deliver a write. */
@@ -29,6 +30,7 @@ const WAIT_MS_MAX = 5_000;
 const DENIED_RETRY_MS = 10_000;
 /** Paces a renderer against a writer that keeps deleting the records. */
 const REPAIR_DELAY_MS = 250;
+const REPAIRS_PER_WRITE = 16;
 const RETRY_MS = 5_000;
 const NAMED_RECORDS_MAX = 3;
 
@@ -204,11 +206,12 @@ export class CertificateGroup {
   }
 
   async #repair(): Promise<void> {
-    const repairs = this.replica.listRepairs();
-    for (const change of repairs) {
-      // Another renderer may have been faster.
-      if (this.replica.getRevision(change.path) !== change.modRevision || (await this.commit([change]))) continue;
-      if (this.replica.getRevision(change.path) === change.modRevision) return this.#repairer.runIn(RETRY_MS);
+    const isCurrent = ({ path, modRevision }: Change): boolean => this.replica.getRevision(path) === modRevision;
+    for (const chunk of splitIntoChunks(this.replica.listRepairs(), REPAIRS_PER_WRITE)) {
+      // Another renderer may have been faster. Its writes lead to another pass.
+      const changes = chunk.filter(isCurrent);
+      if (changes.length > 0 && !(await this.commit(changes)) && changes.every(isCurrent))
+        return this.#repairer.runIn(RETRY_MS);
     }
   }
 }

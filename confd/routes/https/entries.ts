@@ -7,7 +7,7 @@ import {
 } from '../../../model/certificate-report.ts';
 import { DAY_MS, findOverdueTime, type Validity } from '../../../model/certificates/validity.ts';
 import { compareCodeUnits } from '../../../model/grouping.ts';
-import type { Obstacle } from '../issuer/issuer.ts';
+import type { Obstacle } from '../issuer/view.ts';
 import type { ProbeState } from '../probing/host-probe.ts';
 
 /** With more failing hosts, their retry times would rewrite the report all the time. */

@@ -9,7 +9,7 @@ import type { CertificateCheck } from '../certificates/certificate-screen.ts';
 import type { CertificateStore } from '../certificates/certificate-store.ts';
 import { type HttpsSettings, LETS_ENCRYPT_STAGING } from '../certificates/settings.ts';
 import type { Candidate } from '../issuer/candidate.ts';
-import { isOrderable, type Obstacle } from '../issuer/issuer.ts';
+import { isOrderable, type Obstacle } from '../issuer/view.ts';
 import { ANY_CERTIFICATE, HandshakeProbe, identifyLeaf } from '../probing/handshake-probe.ts';
 import { describeProblem, type HostFacts, judgeHost, mergeEntries } from './entries.ts';
 

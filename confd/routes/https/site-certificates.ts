@@ -15,7 +15,7 @@ import { Replica } from '../certificates/replica.ts';
 import { ReplicaFiles } from '../certificates/replica-files.ts';
 import type { HttpsSettings } from '../certificates/settings.ts';
 import { Candidate } from '../issuer/candidate.ts';
-import type { RoutedHost } from '../issuer/issuer.ts';
+import type { RoutedHost } from '../issuer/view.ts';
 import { CertificateMonitor, type ServingProxy } from './monitor.ts';
 
 /** Polling notices renewals behind symbolic links, and lets the certificates of one interval share a reload. */

@@ -16,9 +16,9 @@ import { digest } from '../certificates/digest.ts';
 import type { CertificateGroup } from '../certificates/group.ts';
 import type { AcmeSettings } from '../certificates/settings.ts';
 import { describeDisagreement, electIssuer, findIncumbent, isBarred } from './election.ts';
-import { type IssuerView, isOrderable, type Obstacle } from './issuer.ts';
 import { MemberKey } from './member-key.ts';
 import type { Term } from './term.ts';
+import { type IssuerView, isOrderable, type Obstacle } from './view.ts';
 
 /** After a start or a restore, the other renderers get this long to write back the certificates that the store lacks. */
 export const SETTLE_MS = 10_000;

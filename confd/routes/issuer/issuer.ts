@@ -22,8 +22,6 @@ import { DEFAULT_LIFETIME_MS, Timing } from './timing.ts';
 import { confirmExpiry, removeStaleRecords, savePauses } from './upkeep.ts';
 import { type IssuerView, isOrderable, type Obstacle } from './view.ts';
 
-export { type IssuerView, isOrderable, type Obstacle, type RoutedHost } from './view.ts';
-
 export interface IssuerDeps {
   readonly settings: AcmeSettings;
   readonly replica: Replica;

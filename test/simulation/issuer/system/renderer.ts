@@ -2,7 +2,8 @@
 import { Replica } from '../../../../confd/routes/certificates/replica.ts';
 import { LETS_ENCRYPT_LIMITS } from '../../../../confd/routes/certificates/settings.ts';
 import { IssuerDriver } from '../../../../confd/routes/issuer/driver.ts';
-import { Issuer, type RoutedHost } from '../../../../confd/routes/issuer/issuer.ts';
+import { Issuer } from '../../../../confd/routes/issuer/issuer.ts';
+import type { RoutedHost } from '../../../../confd/routes/issuer/view.ts';
 import { AcmeClient } from '../../../../lib/acme/client.ts';
 import { ScheduledTask } from '../../../../lib/host/scheduled-task.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
