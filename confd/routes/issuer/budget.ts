@@ -64,6 +64,8 @@ export class Budget {
       const left = Math.max(1, Math.floor(this.#settings.limits[name]!.count * USABLE_SHARE)) - bucket.used;
       const held = part?.used ?? 0;
       if (isFairShare(held, left)) continue;
+      // Only claims empty a full bucket, and they do not end with time.
+      if (bucket.fullAtMs <= this.#nowMs) return { limit: name, untilMs: this.#nowMs + bucket.intervalMs };
       // Each interval returns one token to the bucket, and takes one off the service's count.
       const intervals = Math.max(1 - left, (held - SHARE_FACTOR * left) / (SHARE_FACTOR + 1));
       return { limit: name, untilMs: this.#nowMs + Math.floor(intervals * bucket.intervalMs) + 1 };

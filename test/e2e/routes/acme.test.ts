@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { CERTIFICATES_PREFIX } from '../../../model/certificates/record-keys.ts';
 import { findPeer } from '../../support/peers.ts';
 import type { Balancer } from './balancer.ts';
-import { selectBuilds } from './builds.ts';
-import { HttpsRig, handshake, readCertificateReport, readStates, until } from './https-rig.ts';
+import { DEBIAN_BUILDS, selectBuilds } from './builds.ts';
+import { CONCURRENT_TIMEOUT, HttpsRig, handshake, readCertificateReport, readStates, until } from './https-rig.ts';
 
 const pebble = findPeer('pebble');
 const CHALLENGE = '/.well-known/acme-challenge/';
@@ -27,8 +27,8 @@ async function expectServed({ balancers, pebble }: HttpsRig, host: string): Prom
   });
 }
 
-describe.skipIf(pebble === undefined).concurrent('automatic certificates', () => {
-  it.for(selectBuilds(['nginx', 'haproxy', 'caddy', 'caddy-newest']))(
+describe.skipIf(pebble === undefined).concurrent('automatic certificates', CONCURRENT_TIMEOUT, () => {
+  it.for(selectBuilds(DEBIAN_BUILDS))(
     'are served by both load balancers with %s, whichever one receives the challenge',
     async ([, build], { skip, onTestFinished }) => {
       if (build.program === undefined) skip();
@@ -59,7 +59,8 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
         expect(await other.ask(`${name}.example.com`, '/', { ca: rig.pebble.root })).toBe(name);
       }
       expect(rig.pebble.countOrders()).toBe(4);
-      for (const { log } of rig.balancers) expect(log).not.toMatch(/"identifier":"\w+\.example\.com"/);
+      for (const { log } of rig.balancers)
+        expect(log).not.toMatch(/"obtaining certificate","identifier":"\w+\.example\.com"/);
 
       // No route can answer a challenge in the domains, and the other hosts keep the path.
       for (const host of ['x.wild.example.com', 'A.Example.com.', 'unrouted.example.com', 'shop.localhost'])

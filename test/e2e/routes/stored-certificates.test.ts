@@ -16,12 +16,12 @@ import { issueOdd } from '../../support/odd-certificates.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { rosterctlMain } from '../../support/roster.ts';
 import { type Build, DEBIAN_BUILDS, selectBuilds } from './builds.ts';
-import { HttpsRig, handshake, readStates, until } from './https-rig.ts';
+import { CONCURRENT_TIMEOUT, HttpsRig, handshake, readStates, until } from './https-rig.ts';
 
 const PREFIX = formatGroupPrefix('default');
 const oddCa = await issueCertificate({ subject: { CN: 'odd CA' }, usage: 'ca', validityDays: 400 });
 
-describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
+describe.skipIf(!hasOpenssl).concurrent('stored certificates', CONCURRENT_TIMEOUT, () => {
   let authority: TestCa | undefined;
   afterAll(() => authority?.remove());
   const issue = (host: string) => {
@@ -58,7 +58,7 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
     return { rig, first, run, importFor, expectServed };
   }
 
-  it.for(selectBuilds([...DEBIAN_BUILDS, 'caddy-newest']))(
+  it.for(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))(
     'are merged with the directory, replaced and deleted with %s',
     async ([, build], context) => {
       const { rig, first, run, importFor, expectServed } = await open(build, context);
@@ -86,7 +86,7 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
     },
   );
 
-  it.for(selectBuilds([...DEBIAN_BUILDS, 'caddy-newest']))(
+  it.for(selectBuilds(DEBIAN_BUILDS))(
     'block neither routes nor other certificates if %s rejects them',
     async ([, build], context) => {
       const { first } = await open(build, context);

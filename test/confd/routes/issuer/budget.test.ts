@@ -36,6 +36,12 @@ describe('Budget', () => {
     expect(findShortage(untilMs)).toBeUndefined();
   });
 
+  it('does not ask again at once if only claims are in the way', () => {
+    const budget = new Budget(NO_USAGE, SETTINGS, NOW_MS);
+    for (const service of `${'a'.repeat(36)}bbb`) budget.claim(['domain'], toDemand(service));
+    expect(budget.findShortage(['domain'], toDemand('a'))!.untilMs).toBeGreaterThan(NOW_MS + 60_000);
+  });
+
   it('keeps domains and CAs apart', () => {
     const { state } = drain('a');
     const staging = { ...SETTINGS, directory: 'https://staging.test' };
