@@ -7,6 +7,8 @@ import { BootedSystemd } from './booted.ts';
 import { resolveDebianPackagePath } from './debian-package.ts';
 
 const BRIDGE = 'roster-hosts';
+/** The address at which the hosts reach the programs that the test starts. */
+export const TEST_ADDRESS = '10.0.0.100';
 /** The hosts run no SSH server, so these stubs enter their namespaces instead. */
 const SSH_STUBS = {
   ssh: `[ "$1" != -n ] || shift
@@ -40,12 +42,12 @@ export class DebianHosts {
     cpSync(archive, join(this.#sharedDir, 'roster.deb'));
     // Pin the MAC address. Otherwise the bridge changes it when a host leaves.
     runShell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
-      ip address add 10.0.0.100/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);
+      ip address add ${TEST_ADDRESS}/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);
   }
 
-  /** `address` must be in the range 10.0.0.1 to 10.0.0.9. */
-  async boot(address: string): Promise<void> {
-    const host = await BootedSystemd.boot(this.#sharedDir, this.#root);
+  /** `address` must be in the range 10.0.0.1 to 10.0.0.9. With `/` as its root, a host has the local machine's packages. */
+  async boot(address: string, root = this.#root): Promise<void> {
+    const host = await BootedSystemd.boot(this.#sharedDir, root);
     this.#hosts.set(address, host);
     const state = () => host.run('systemctl is-system-running || true').catch(() => '');
     await vi.waitUntil(async () => /running|degraded/.test(await state()), { timeout: 60_000, interval: 200 });
@@ -54,7 +56,8 @@ export class DebianHosts {
       ip link set host${number} master ${BRIDGE} up
       ${ip} address add ${address}/24 dev eth0; ${ip} link set eth0 up`);
     writeFileSync(join(this.bin, `root@${address}`), `${host.pid}`);
-    await host.run(`hostname host${number}; dpkg --install /opt/program/roster.deb`);
+    await host.run(`hostname host${number}; echo nameserver 127.0.0.1 > /etc/resolv.conf
+      rm -f /usr/sbin/policy-rc.d; dpkg --install /opt/program/roster.deb`);
   }
 
   run(address: string, script: string): Promise<string> {

@@ -1,4 +1,4 @@
-/** Runs Pebble, the test CA from Let's Encrypt, on loopback. It really validates challenges. */
+/** Runs Pebble, the test CA from Let's Encrypt. It really validates challenges. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,6 +16,8 @@ const START_TIMEOUT_MS = 30_000;
 export interface PebbleOptions {
   /** The port on which Pebble fetches HTTP-01 challenges. */
   readonly httpPort: number;
+  /** An address in the test's network namespace at which booted hosts reach the API. Defaults to loopback only. */
+  readonly address?: string;
   /** Defaults to 90 days. */
   readonly lifetimeSeconds?: number;
   /** The share of valid nonces to reject. Defaults to 0. */
@@ -52,7 +54,7 @@ export async function startPebble(program: string, options: PebbleOptions): Prom
   const ports = { api: await freePort(), management: await freePort(), tls: await freePort() };
   const ca = await writeFiles(folder, ports, options);
   const dns = await startWildcardDns();
-  const directory = `https://127.0.0.1:${ports.api}/dir`;
+  const formatDirectory = (address = '127.0.0.1'): string => `https://${address}:${ports.api}/dir`;
   const log: string[] = [];
   const countLines = (text: string): number => log.filter((line) => line.includes(text)).length;
   let child: ChildProcess;
@@ -73,7 +75,7 @@ export async function startPebble(program: string, options: PebbleOptions): Prom
     for (const input of [child.stdout!, child.stderr!]) createInterface({ input }).on('line', (line) => log.push(line));
     const ready = vi.waitFor(
       async () => {
-        await download(directory, ca);
+        await download(formatDirectory(), ca);
         return download(`https://127.0.0.1:${ports.management}/roots/0`, ca);
       },
       { timeout: START_TIMEOUT_MS, interval: 20 },
@@ -102,7 +104,7 @@ export async function startPebble(program: string, options: PebbleOptions): Prom
     throw error;
   }
   return {
-    directory,
+    directory: formatDirectory(options.address),
     caFile: join(folder, 'ca.pem'),
     ca,
     dns,
@@ -123,13 +125,13 @@ export async function startPebble(program: string, options: PebbleOptions): Prom
 async function writeFiles(
   folder: string,
   ports: Record<'api' | 'management' | 'tls', number>,
-  { httpPort, lifetimeSeconds = 90 * 86_400, retryAfterSeconds = 0 }: PebbleOptions,
+  { httpPort, address, lifetimeSeconds = 90 * 86_400, retryAfterSeconds = 0 }: PebbleOptions,
 ): Promise<string> {
   const ca = await issueCertificate({ subject: { CN: 'Pebble API CA' }, usage: 'ca', validityDays: 7 });
-  const hosts = ['127.0.0.1', 'localhost'];
+  const hosts = ['127.0.0.1', 'localhost', ...(address === undefined ? [] : [address])];
   const api = await issueCertificate({ subject: { CN: 'Pebble' }, usage: ['serverAuth'], hosts, validityDays: 7 }, ca);
   const pebble = {
-    listenAddress: `127.0.0.1:${ports.api}`,
+    listenAddress: `${address === undefined ? '127.0.0.1' : '0.0.0.0'}:${ports.api}`,
     managementListenAddress: `127.0.0.1:${ports.management}`,
     certificate: 'api.pem',
     privateKey: 'api.key',
