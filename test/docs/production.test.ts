@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BootedSystemd } from '../packaging/booted.ts';
-import { DebianHosts } from '../packaging/debian-hosts.ts';
+import { DebianHosts, TEST_ADDRESS } from '../packaging/debian-hosts.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
-import { requirePeers } from '../support/peers.ts';
+import { type Pebble, startPebble } from '../support/pebble.ts';
+import { findPeer, requirePeers } from '../support/peers.ts';
 import { SOAK_ONLY } from '../support/tier.ts';
 import { readPage } from './pages.ts';
 import { readRunbook, runInSession } from './runbook.ts';
@@ -18,7 +19,11 @@ const MEMBERS = { a: '10.0.0.1', b: '10.0.0.2', c: '10.0.0.3' };
 const ADDRESSES = Object.values(MEMBERS);
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
 
+const SITE = 'shop.example.com';
+const NGINX_FILE = '/etc/nginx/sites-enabled/zz-roster';
+
 const {
+  'Check the result': CHECK,
   'Connect people, Prometheus and pipelines': CONNECT,
   'Replace a dead member': REPLACE,
   'Rotate certificates': ROTATE,
@@ -28,30 +33,26 @@ const SETUP = Object.values(sections).join('');
 /** Runs a command as a client that has the CA, but no certificate. */
 const WITHOUT_CERTIFICATE = 'ETCDCTL_CACERT=tls/ca.pem ETCDCTL_CERT= ETCDCTL_KEY=';
 
-const buildServiceDefinition = (weight: number) => `[[service]]
-name = "web"
-port = 8080
-tags = ["blue"]
-weight = ${weight}
-attrs = { zone = "a" }
-`;
+const DEFINITION = /```toml\n(.*?)```/s.exec(readPage('docs/production.md'))![1]!;
 
 it('the production guide needs at most 15 Roster commands, none of them in a loop', () => {
   const command = /\b(?:roster|rosterctl) [a-z]/g;
-  expect(SETUP.match(command)!.length).toBeLessThanOrEqual(15);
+  expect(`${SETUP}${CHECK}`.match(command)!.length).toBeLessThanOrEqual(15);
   expect(SETUP.match(/^(?:for | ).*/gm)!.join('\n')).not.toMatch(command);
 });
 
 // The test bridge must not be created in the host's network namespace.
 const isIsolated = process.env.ROSTER_TEST_NETWORK !== 'host';
 const canRun = isIsolated && findExecutable() !== undefined && BootedSystemd.findSkipReason() === undefined;
-const root = canRun ? findDownload('debianRoot') : undefined;
+const pebbleProgram = canRun ? findPeer('pebble') : undefined;
+const root = pebbleProgram ? findDownload('debianRoot') : undefined;
 
 // Each test builds on the state left by the previous one.
 describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000 }, () => {
   let directory = '';
   let hosts: DebianHosts;
-  let weight = 1;
+  let pebble: Pebble;
+  let changes = 0;
   const run = (commands: string, password?: string) =>
     runInSession(directory, `${hosts.bin}:${releaseDir}:${process.env.PATH}`, commands, password);
   const runOnMembers = (script: string) => Promise.all(ADDRESSES.map((address) => hosts.run(address, script)));
@@ -63,14 +64,16 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'roster-production-'));
     hosts = new DebianHosts(directory, root!);
-    await Promise.all([...ADDRESSES, AGENT, PROXY].map((address) => hosts.boot(address)));
+    pebble = await startPebble(pebbleProgram!, { address: TEST_ADDRESS, httpPort: 80 });
+    pebble.dns.overrides.set(SITE, [PROXY]);
+    await Promise.all([...[...ADDRESSES, AGENT].map((address) => hosts.boot(address)), hosts.boot(PROXY, '/')]);
   });
   beforeEach((context) => {
     requirePeers(context, 'nginx');
     context.onTestFailed(async () => void process.stderr.write(await hosts.readLogs()));
   });
   afterAll(async () => {
-    await hosts?.close();
+    await Promise.all([hosts?.close(), pebble?.stop()]);
     rmSync(directory, { recursive: true, force: true });
   });
 
@@ -82,9 +85,8 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
       rosterctl role grant-permission load write --prefix /load/
       rosterctl user grant-role load load
       rosterctl token create load --user load > token
-      scp token tls/ca.pem root@${AGENT}:/opt/`);
-    await expect.poll(() => hosts.run(AGENT, `bash -c ': < /dev/tcp/${PROXY}/80'`), POLL_OPTIONS).toBe('');
-    const args = `/opt/client/index.js /opt http://${PROXY} ${ADDRESSES.join(' ')}`;
+      scp token tls/ca.pem site-ca.pem root@${AGENT}:/opt/`);
+    const args = `/opt/client/index.js /opt ${PROXY} ${ADDRESSES.join(' ')}`;
     await hosts.run(AGENT, `touch /run/writes; systemd-run --unit roster-load node /opt/production-load.mjs ${args}`);
   }
 
@@ -94,11 +96,10 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
    */
   async function expectWorking(writes?: readonly string[]) {
     const count = await countWrites();
-    await hosts.run(
-      AGENT,
-      `echo '${buildServiceDefinition(++weight)}' > /web.toml; mv /web.toml /etc/roster/services.d/`,
-    );
-    await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), POLL_OPTIONS).toContain(`weight=${weight} `);
+    const path = `/change${++changes}`;
+    const definition = DEFINITION.replace(`"${SITE}"`, `$&, "${SITE}${path}"`);
+    await hosts.run(AGENT, `echo '${definition}' > /web.toml; mv /web.toml /etc/roster/services.d/`);
+    await expect.poll(() => hosts.run(PROXY, `cat ${NGINX_FILE}`), POLL_OPTIONS).toContain(path);
     await expect.poll(countWrites, POLL_OPTIONS).toBeGreaterThan(count);
     const expected = writes ?? (await listWrites());
     for (const address of ADDRESSES) {
@@ -113,27 +114,35 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
   }
 
   it('sets up a cluster that passes the production checklist', async (context) => {
-    for (const address of [AGENT, PROXY]) {
-      hosts.install(address, requirePeers(context, 'nginx').nginx);
-      await hosts.run(
-        address,
-        `mkdir -p /etc/nginx /var/log/nginx /var/lib/nginx
-        echo 'events {} http { server { listen 8080; return 200 web; } }' > /etc/nginx/nginx.conf
-        systemd-run --service-type forking nginx`,
-      );
-    }
-    const [, resource, template] = /```toml\n(.*?)```\s+```go\n(.*?)```/s.exec(readPage('docs/load-balancing.md'))!;
-    const files = { 'web.toml': buildServiceDefinition(weight), 'nginx.toml': resource!, 'nginx.tmpl': template! };
-    for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+    hosts.install(AGENT, requirePeers(context, 'nginx').nginx);
+    await hosts.run(
+      AGENT,
+      `mkdir -p /etc/nginx /var/log/nginx /var/lib/nginx
+      echo 'events {} http { server { listen 8080; return 200 web; } }' > /etc/nginx/nginx.conf
+      systemd-run --service-type forking nginx`,
+    );
+    // With these settings in place, the guide's commands order from Pebble.
+    await hosts.run(
+      PROXY,
+      `echo '${pebble.ca}' > /etc/roster/pebble.pem
+      echo CONFD_ACME_DIRECTORY=${pebble.directory} >> /etc/default/roster-confd
+      echo CONFD_ACME_CA_FILE=/etc/roster/pebble.pem >> /etc/default/roster-confd
+      echo ${PROXY} ${SITE} >> /etc/hosts
+      systemctl start nginx`,
+    );
+    writeFileSync(join(directory, 'web.toml'), DEFINITION);
+    writeFileSync(join(directory, 'site-ca.pem'), pebble.root);
 
-    expect(await run(SETUP, 'first')).toMatch(/^Production checklist:\n(?: {2}pass .*\n){7}/m);
+    await run(SETUP, 'first');
+    await expect
+      .poll(() => run(CHECK!), { ...POLL_OPTIONS, interval: 1000 })
+      .toMatch(/^Production checklist:\n(?: {2}pass .*\n){7} {2}pass +HTTPS on the load balancers/m);
+    expect(pebble.countOrders()).toBe(1);
     // On a busy machine, doctor can warn about slow reads instead.
     await expect.poll(() => run('rosterctl doctor'), POLL_OPTIONS).toContain('3/3 members healthy');
     await startLoad();
     await expectWorking();
-    await expect
-      .poll(() => hosts.run(PROXY, 'ls -A /etc/nginx'), POLL_OPTIONS)
-      .toContain('.nginx.conf.roster-confirmed');
+    await expect.poll(() => run('rosterctl route list'), POLL_OPTIONS).toMatch(/^shop\S+ +web +1\/1 +active/m);
     expect(await hosts.run(AGENT, 'systemctl is-active roster-backup.timer; ls /var/backups/roster')).toContain('.db');
     const enrolled = await run('rosterctl token hosts');
     for (const name of [/host4 /, /host4\/backup-/, /host5\/renderer-/]) expect(enrolled).toMatch(name);
