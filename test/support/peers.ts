@@ -11,6 +11,7 @@ const DEBIAN_PACKAGES = {
   nginx: 'nginx',
   haproxy: 'haproxy',
   caddy: 'caddy',
+  certbot: 'certbot',
   openssl: 'openssl',
   'redis-server': 'redis-server',
   dockerd: 'docker.io',
