@@ -2,6 +2,7 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { issueCertificate } from '../../server/transport/tls/issue.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
@@ -12,6 +13,7 @@ import { SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
 const CTL = `${process.execPath} /opt/program/project/node_modules/rosterd/dist/ctl/main.js`;
+const KEY_FLAG = '--secret-key-file /etc/roster/lb.key';
 const SETUP_SCRIPT = `ln -s /opt/program/roster /usr/local/bin/roster
 cp /opt/program/units/*.service /etc/systemd/system/
 cp /opt/program/units/default/* /etc/default/
@@ -119,6 +121,18 @@ async function expectIncludesToApply(systemd: BootedSystemd): Promise<void> {
     for name in good broken; do curl --silent --fail -X DELETE http://127.0.0.1:2379/kv//catalog/$name/1; done`);
 }
 
+async function importCertificate(systemd: BootedSystemd): Promise<void> {
+  const ca = await issueCertificate({ subject: { CN: 'CA' }, usage: 'ca', validityDays: 90 });
+  const hosts = ['store.localhost'];
+  const { cert, key } = await issueCertificate(
+    { subject: { CN: 'store' }, usage: ['serverAuth'], hosts, validityDays: 90 },
+    ca,
+  );
+  await systemd.run(`echo '${ca.cert}' > /run/ca.pem; echo '${cert}${key}' > /run/store.pem
+    ${CTL} config encrypt ${KEY_FLAG} --new-key k1
+    ${CTL} certificate import /run/store.pem ${KEY_FLAG}`);
+}
+
 const canRun = BootedSystemd.findSkipReason() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
 
 describe.skipIf(!canRun)('systemd units', () => {
@@ -186,17 +200,20 @@ describe.skipIf(!canRun)('systemd units', () => {
     await systemd.run('systemctl stop roster');
   });
 
-  it('serve a route through each packaged proxy after roster init', async (context) => {
+  it('serve a route and a stored certificate through each packaged proxy after roster init', async (context) => {
     requirePeers(context, 'nginx', 'haproxy', 'caddy', 'curl');
     await systemd.run(ROUTES_SCRIPT);
     await systemd.run('roster init agent --endpoints 127.0.0.1 --no-docker --now');
+    await importCertificate(systemd);
     for (const proxy of ['nginx', 'haproxy', 'caddy']) {
-      const init = `roster init renderer --proxy ${proxy} --allow-loopback --now`;
+      const init = `roster init renderer --proxy ${proxy} --allow-loopback ${KEY_FLAG} --now`;
       await systemd.run(`systemctl start ${proxy}`);
       if (proxy !== 'nginx') await expect(systemd.run(init)).rejects.toThrow(`/etc/${proxy}/`);
       expect(await systemd.run(proxy === 'nginx' ? init : `${init} --force`)).toContain('started roster-confd');
-      const request = () => systemd.run('curl --silent http://store.localhost/v/version || true');
-      await expect.poll(request, POLL_OPTIONS).toContain('etcdserver');
+      for (const scheme of ['http', 'https']) {
+        const request = `curl --silent --cacert /run/ca.pem ${scheme}://store.localhost/v/version || true`;
+        await expect.poll(() => systemd.run(request), POLL_OPTIONS).toContain('etcdserver');
+      }
       await expect.poll(() => systemd.run(`${CTL} route list`), POLL_OPTIONS).toMatch(/1\/1 +active/);
       expect(await systemd.run('find /etc/confd/templates -name "routes*"')).toBe('');
       if (proxy === 'nginx') await expectIncludesToApply(systemd);

@@ -1,4 +1,4 @@
-/** The recipe in examples/certbot, with the real Certbot. test/packaging/https/proxies.test.ts starts the unit itself. */
+/** The recipe in examples/certbot, with the real Certbot. test/packaging/https-proxies.test.ts starts the unit itself. */
 import { execFile, spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
