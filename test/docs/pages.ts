@@ -49,6 +49,7 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
     startsWith: 'roster init renderer',
     reason: 'test/docs/production.test.ts runs init, and test/e2e/routes/acme.test.ts the proxies',
   },
+  { page: 'docs/https.md', startsWith: 'cp examples/certbot', reason: 'test/e2e/routes/certbot.test.ts runs Certbot' },
   { page: 'docs/start.md', startsWith: 'mkdir ~/shop', reason: 'test/e2e/install.test.ts runs it' },
 ];
 

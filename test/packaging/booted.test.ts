@@ -5,13 +5,14 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { issueCertificate } from '../../server/transport/tls/issue.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
-import { TIER } from '../support/tier.ts';
+import { byTier, TIER } from '../support/tier.ts';
 import { installOffline, packArchive } from './archive.ts';
 import { BootedSystemd } from './booted.ts';
 import { copyInstallation } from './checkout.ts';
 import { SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
 const POLL_OPTIONS = { timeout: 60_000 };
+const PROXIES_TIMEOUT = { timeout: byTier({ ci: 300_000, soak: 3_600_000 }) };
 const CTL = `${process.execPath} /opt/program/project/node_modules/rosterd/dist/ctl/main.js`;
 const KEY_FLAG = '--secret-key-file /etc/roster/lb.key';
 const SETUP_SCRIPT = `ln -s /opt/program/roster /usr/local/bin/roster
@@ -200,27 +201,31 @@ describe.skipIf(!canRun)('systemd units', () => {
     await systemd.run('systemctl stop roster');
   });
 
-  it('serve a route and a stored certificate through each packaged proxy after roster init', async (context) => {
-    requirePeers(context, 'nginx', 'haproxy', 'caddy', 'curl');
-    await systemd.run(ROUTES_SCRIPT);
-    await systemd.run('roster init agent --endpoints 127.0.0.1 --no-docker --now');
-    await importCertificate(systemd);
-    for (const proxy of ['nginx', 'haproxy', 'caddy']) {
-      const init = `roster init renderer --proxy ${proxy} --allow-loopback ${KEY_FLAG} --now`;
-      await systemd.run(`systemctl start ${proxy}`);
-      if (proxy !== 'nginx') await expect(systemd.run(init)).rejects.toThrow(`/etc/${proxy}/`);
-      expect(await systemd.run(proxy === 'nginx' ? init : `${init} --force`)).toContain('started roster-confd');
-      for (const scheme of ['http', 'https']) {
-        const request = `curl --silent --cacert /run/ca.pem ${scheme}://store.localhost/v/version || true`;
-        await expect.poll(() => systemd.run(request), POLL_OPTIONS).toContain('etcdserver');
+  it(
+    'serve a route and a stored certificate through each packaged proxy after roster init',
+    PROXIES_TIMEOUT,
+    async (context) => {
+      requirePeers(context, 'nginx', 'haproxy', 'caddy', 'curl');
+      await systemd.run(ROUTES_SCRIPT);
+      await systemd.run('roster init agent --endpoints 127.0.0.1 --no-docker --now');
+      await importCertificate(systemd);
+      for (const proxy of ['nginx', 'haproxy', 'caddy']) {
+        const init = `roster init renderer --proxy ${proxy} --allow-loopback ${KEY_FLAG} --now`;
+        await systemd.run(`systemctl start ${proxy}`);
+        if (proxy !== 'nginx') await expect(systemd.run(init)).rejects.toThrow(`/etc/${proxy}/`);
+        expect(await systemd.run(proxy === 'nginx' ? init : `${init} --force`)).toContain('started roster-confd');
+        for (const scheme of ['http', 'https']) {
+          const request = `curl --silent --cacert /run/ca.pem ${scheme}://store.localhost/v/version || true`;
+          await expect.poll(() => systemd.run(request), POLL_OPTIONS).toContain('etcdserver');
+        }
+        await expect.poll(() => systemd.run(`${CTL} route list`), POLL_OPTIONS).toMatch(/1\/1 +active/);
+        expect(await systemd.run('find /etc/confd/templates -name "routes*"')).toBe('');
+        if (proxy === 'nginx') await expectIncludesToApply(systemd);
+        await systemd.run(`systemctl stop roster-confd ${proxy}`);
       }
-      await expect.poll(() => systemd.run(`${CTL} route list`), POLL_OPTIONS).toMatch(/1\/1 +active/);
-      expect(await systemd.run('find /etc/confd/templates -name "routes*"')).toBe('');
-      if (proxy === 'nginx') await expectIncludesToApply(systemd);
-      await systemd.run(`systemctl stop roster-confd ${proxy}`);
-    }
-    await systemd.run(`systemctl stop ${UNITS.join(' ')}; rm /etc/confd/conf.d/routes.toml`);
-  });
+      await systemd.run(`systemctl stop ${UNITS.join(' ')}; rm /etc/confd/conf.d/routes.toml`);
+    },
+  );
 
   it('become ready without koffi', async () => {
     rmSync(join(directory, 'project/node_modules/koffi'), { recursive: true });
