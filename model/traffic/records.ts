@@ -1,0 +1,89 @@
+/**
+ * What load balancers publish about one service: the states of its routes, and what real requests show. The keys are under
+ * the service's name, so that a team can read its own and no others. They expire with the renderer.
+ */
+import { isIntegerUpTo, isObject, isOptionalString, isString, isTime, parseObjectOrEmpty } from '../json.ts';
+import { SYSTEM_PREFIX } from '../prefixes.ts';
+import type { AppliedList } from '../renderer-report.ts';
+import type { Evidence } from './judge.ts';
+
+export const TRAFFIC_PREFIX = `${SYSTEM_PREFIX}traffic/`;
+
+/** `status` is a 5xx response, and `response` one that was dropped or timed out. */
+export const FAILURE_KINDS = ['status', 'connection', 'response'] as const;
+export type FailureKind = (typeof FAILURE_KINDS)[number];
+
+/** Written when it begins, and removed when it ends. */
+export interface Finding {
+  readonly node: string;
+  /** The host and path, or the name of a hand-written backend. */
+  readonly route: string;
+  /** Omitted if the whole route is failing. */
+  readonly instance?: string | undefined;
+  /** The instance's address, or some of the route's. */
+  readonly endpoints: readonly string[];
+  /** The most frequent kind. */
+  readonly cause: FailureKind;
+  /** Omitted if the proxy's own check cannot connect, so that it sends no requests. */
+  readonly evidence?: Evidence | undefined;
+  /** By the load balancer's clock, in Unix milliseconds. */
+  readonly sinceMs: number;
+}
+
+export interface RouteVerdict {
+  /** As in `route list`. */
+  readonly route: string;
+  readonly state: string;
+  /** Never names another service. */
+  readonly reason?: string | undefined;
+}
+
+export interface ServiceRoutes {
+  readonly node: string;
+  readonly routes: readonly RouteVerdict[];
+  /** The instances that the states are based on. Omitted if they have not changed for a long time. */
+  readonly applied?: AppliedList | undefined;
+}
+
+export type TrafficRecord = { readonly service: string } & (
+  | { readonly kind: 'finding'; readonly finding: Finding }
+  | ({ readonly kind: 'routes' } & ServiceRoutes)
+);
+
+/** `name` is unique to the renderer and the subject, and contains no slash. */
+export const formatTrafficKey = (service: string, kind: TrafficRecord['kind'], name: string): string =>
+  `${TRAFFIC_PREFIX}${service}/${kind}/${name}`;
+
+/** Returns undefined for another key or an invalid value. Accepts the causes and states of a later version. */
+export function parseTrafficRecord(key: string, text: string): TrafficRecord | undefined {
+  const [, service, kind] = /^([^/]+)\/(\w+)\/[^/]+$/.exec(key.slice(TRAFFIC_PREFIX.length)) ?? [];
+  if (!key.startsWith(TRAFFIC_PREFIX) || service === undefined) return undefined;
+  const fields = parseObjectOrEmpty(text);
+  if (kind === 'finding' && isFinding(fields)) return { service, kind, finding: fields };
+  if (kind !== 'routes' || !isServiceRoutes(fields)) return undefined;
+  return { service, kind, node: fields.node, routes: fields.routes, applied: fields.applied };
+}
+
+const isTally = (value: unknown): boolean =>
+  isObject(value) && [value.requests, value.failures].every((count) => isIntegerUpTo(count, Number.MAX_SAFE_INTEGER));
+
+function isFinding(value: unknown): value is Finding {
+  if (!isObject(value)) return false;
+  const { node, route, instance, endpoints, cause, evidence, sinceMs } = value;
+  return (
+    [node, route, cause].every(isString) &&
+    isOptionalString(instance) &&
+    Array.isArray(endpoints) &&
+    endpoints.every(isString) &&
+    (evidence === undefined || (isObject(evidence) && [evidence.own, evidence.others].every(isTally))) &&
+    isTime(sinceMs)
+  );
+}
+
+function isServiceRoutes(value: unknown): value is ServiceRoutes {
+  if (!isObject(value)) return false;
+  const { node, routes, applied = {} } = value;
+  const isVerdict = (each: unknown): boolean =>
+    isObject(each) && [each.route, each.state].every(isString) && isOptionalString(each.reason);
+  return isString(node) && Array.isArray(routes) && routes.every(isVerdict) && isObject(applied);
+}

@@ -1,0 +1,159 @@
+/** Keeps the recent counts of one route on one load balancer, and the findings that follow from them. It has no clock. */
+import {
+  addTallies,
+  type Evidence,
+  FAILURES_MIN,
+  HISTORY_TICKS,
+  hasRecovered,
+  judgeInstance,
+  judgeRoute,
+  NO_REQUESTS,
+  type Tally,
+} from './judge.ts';
+import { FAILURE_KINDS, type FailureKind, type Finding } from './records.ts';
+
+/** How long the proxy's own check must fail. */
+const UNREACHABLE_TICKS = 6;
+const LISTED_ENDPOINTS_MAX = 3;
+
+/** The attempts of one tick. An attempt that was retried elsewhere counts too. */
+export interface Attempts {
+  readonly requests: number;
+  readonly failures: Readonly<Record<FailureKind, number>>;
+  /** Set while the proxy's own check cannot connect. */
+  readonly isUnreachable: boolean;
+}
+
+/** An instance that is meant to receive the route's requests. */
+export interface ObservedInstance extends Attempts {
+  readonly id: string;
+  readonly endpoint: string;
+  /** Changes when the instance restarts, which discards its counts and its finding. */
+  readonly incarnation: string;
+}
+
+export type Observation = Omit<Finding, 'node' | 'route'>;
+
+/** Keeps only the ticks with requests, because most routes of a large fleet are idle. */
+class Subject {
+  observation: Observation | undefined;
+  /** The age of the observation. */
+  observedTicks = 0;
+  unreachableTicks = 0;
+  readonly #firstTick: number;
+  #samples: { readonly tick: number; readonly tally: Tally; readonly kinds: Attempts['failures'] }[] = [];
+  #failures = 0;
+
+  constructor(firstTick: number) {
+    this.#firstTick = firstTick;
+  }
+
+  get isSuspect(): boolean {
+    return this.#failures >= FAILURES_MIN;
+  }
+
+  get cause(): FailureKind {
+    const count = (kind: FailureKind): number => this.#samples.reduce((sum, { kinds }) => sum + kinds[kind], 0);
+    return FAILURE_KINDS.reduce((most, kind) => (count(kind) > count(most) ? kind : most));
+  }
+
+  add(tick: number, tally: Tally, { failures: kinds, isUnreachable }: Omit<Attempts, 'requests'>): void {
+    this.unreachableTicks = isUnreachable ? this.unreachableTicks + 1 : 0;
+    if (tally.requests > 0) this.#samples.push({ tick, tally, kinds });
+    this.#failures += tally.failures;
+    if (this.#samples[0]?.tick === tick - HISTORY_TICKS) this.#failures -= this.#samples.shift()?.tally.failures ?? 0;
+  }
+
+  /** Ends the finding. The failures behind it must not start another. */
+  forget(): void {
+    this.observation = undefined;
+    this.observedTicks = 0;
+    this.#samples = [];
+    this.#failures = 0;
+  }
+
+  /** Ends with `tick`. */
+  toSeries(tick: number): Tally[] {
+    const series = Array<Tally>(Math.min(tick - this.#firstTick + 1, HISTORY_TICKS)).fill(NO_REQUESTS);
+    for (const sample of this.#samples) series[series.length - 1 - (tick - sample.tick)] = sample.tally;
+    return series;
+  }
+}
+
+const toTally = ({ requests, failures }: Attempts): Tally => ({
+  requests,
+  failures: Math.min(requests, failures.status + failures.connection + failures.response),
+});
+
+export class RouteWatch {
+  #tick = 0;
+  #route = new Subject(1);
+  /** Those of all instances, including the ones that have left since. */
+  readonly #attempts = new Subject(1);
+  /** By incarnation. */
+  #instances = new Map<string, Subject>();
+
+  get observations(): Observation[] {
+    return [this.#route, ...this.#instances.values()]
+      .map(({ observation }) => observation)
+      .filter((each) => each !== undefined);
+  }
+
+  /** Call this once per tick. `responses` are those that the clients received. */
+  record(responses: Tally, instances: readonly ObservedInstance[], nowMs: number): void {
+    const tick = ++this.#tick;
+    const previous = this.#instances;
+    const subjects = instances.map((each) => [each, previous.get(each.incarnation) ?? new Subject(tick)] as const);
+    this.#instances = new Map(subjects.map(([{ incarnation }, subject]) => [incarnation, subject]));
+    for (const [instance, subject] of subjects) subject.add(tick, toTally(instance), instance);
+    const failures = sumFailures(instances);
+    const isUnreachable = instances.every((each) => each.isUnreachable);
+    this.#attempts.add(tick, instances.map(toTally).reduce(addTallies, NO_REQUESTS), { failures, isUnreachable });
+    // A route without instances answers 503, which has its own report. A complete redeploy starts afresh.
+    if (!instances.some(({ incarnation }) => previous.has(incarnation))) this.#route = new Subject(tick);
+    if (instances.length === 0) return;
+
+    this.#route.add(tick, responses, { failures, isUnreachable });
+    const endpoints = instances.slice(0, LISTED_ENDPOINTS_MAX).map(({ endpoint }) => endpoint);
+    this.#judge(this.#route, { endpoints, sinceMs: nowMs }, judgeRoute);
+    let total: Tally[] | undefined;
+    for (const [{ id, endpoint }, subject] of subjects) {
+      // The route's finding covers this.
+      if (isUnreachable) subject.unreachableTicks = 0;
+      this.#judge(subject, { instance: id, endpoints: [endpoint], sinceMs: nowMs }, (own) => {
+        total ??= this.#attempts.toSeries(tick);
+        return judgeInstance(own, subtract(total.slice(-own.length), own));
+      });
+    }
+  }
+
+  #judge(
+    subject: Subject,
+    details: Pick<Observation, 'instance' | 'endpoints' | 'sinceMs'>,
+    findEvidence: (series: readonly Tally[]) => Evidence | undefined,
+  ): void {
+    const { observation, unreachableTicks } = subject;
+    if (observation !== undefined) {
+      const { evidence } = observation;
+      subject.observedTicks++;
+      const since = subject.toSeries(this.#tick).slice(-subject.observedTicks);
+      if (unreachableTicks > 0 || (evidence && !hasRecovered(since, evidence))) return;
+      subject.forget();
+    } else if (unreachableTicks >= UNREACHABLE_TICKS) subject.observation = { ...details, cause: 'connection' };
+    else if (subject.isSuspect && unreachableTicks === 0) {
+      const evidence = findEvidence(subject.toSeries(this.#tick));
+      if (evidence !== undefined) subject.observation = { ...details, cause: subject.cause, evidence };
+    }
+  }
+}
+
+function sumFailures(instances: readonly Attempts[]): Attempts['failures'] {
+  const sum = (kind: FailureKind): number => instances.reduce((count, { failures }) => count + failures[kind], 0);
+  return { status: sum('status'), connection: sum('connection'), response: sum('response') };
+}
+
+const subtract = (total: readonly Tally[], own: readonly Tally[]): Tally[] =>
+  total.map(({ requests, failures }, at) => ({
+    requests: requests - (own[at]?.requests ?? 0),
+    failures: failures - (own[at]?.failures ?? 0),
+  }));
