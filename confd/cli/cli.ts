@@ -18,6 +18,7 @@ import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
 import { ReplicaFiles } from '../routes/certificates/replica-files.ts';
+import { TrafficMonitor } from '../traffic/traffic-monitor.ts';
 import { checkConfiguration } from './check-configuration.ts';
 import type { Monitor } from './monitor.ts';
 import { type BackendDeps, type OpenedBackends, openBackends } from './open-backends.ts';
@@ -238,6 +239,7 @@ async function openPublisher({ settings, backends, log }: Session): Promise<Publ
   if (publish === 'none' || onetime || backends.store === undefined) return undefined;
   const { Publisher } = await import('./publisher.ts');
   const { NodeReporter } = await import('../../client/presence/node-reporter.ts');
+  const { TrafficReports } = await import('../traffic/traffic-reports.ts');
   const identity = formatIdentity(settings);
   const reporter =
     backends.store instanceof Client
@@ -249,6 +251,7 @@ async function openPublisher({ settings, backends, log }: Session): Promise<Publ
     identity,
     withOutput: publish === 'output',
     reporter,
+    traffic: settings.noop ? undefined : new TrafficReports(backends.store, { node: nodeName, identity, log }),
     log,
   });
 }
@@ -277,11 +280,31 @@ async function runSession(
   try {
     if (settings.onetime) return await renderOnce(session, signal, io, monitor);
     const mode = settings.watch ? 'watch' : 'poll';
-    await createRenderer(session, io, monitor).run({ mode, intervalMs: settings.intervalMs }, signal);
+    const renderer = createRenderer(session, io, monitor);
+    const traffic = watchTraffic(renderer, session, monitor);
+    try {
+      await renderer.run({ mode, intervalMs: settings.intervalMs }, signal);
+    } finally {
+      await traffic?.close();
+    }
     return 0;
   } finally {
     await listener?.close();
   }
+}
+
+/** Requests are counted only if the results are published or exported. */
+function watchTraffic(
+  renderer: Renderer,
+  { settings, log, publisher }: RunningSession,
+  monitor: Monitor | undefined,
+): TrafficMonitor | undefined {
+  const reports = publisher?.traffic;
+  if (settings.noop || (reports === undefined && monitor === undefined)) return undefined;
+  reports?.follow(() => renderer.catalog?.routes.table);
+  const traffic = new TrafficMonitor(renderer, log, (findings) => reports?.updateFindings(findings));
+  monitor?.watchTraffic(traffic);
+  return traffic;
 }
 
 async function renderOnce(

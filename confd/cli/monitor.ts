@@ -13,8 +13,10 @@ import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
 import type { CertificateStatus } from '../routes/https/site-certificates.ts';
+import type { TrafficMonitor } from '../traffic/traffic-monitor.ts';
 import { addCertificateMetrics } from './certificate-metrics.ts';
 import { parseListenFlag } from './settings.ts';
+import { addTrafficMetrics } from './traffic-metrics.ts';
 
 /** The response of `/status`, which `roster confd status` prints. */
 export interface StatusReport {
@@ -66,6 +68,7 @@ export class Monitor {
   readonly #pendingReloads = new Map<string, number>();
   #renderer: MonitoredRenderer | undefined;
   #proxy: MonitoredProxy | undefined;
+  #traffic: TrafficMonitor | undefined;
   #wereResourcesLoaded = false;
   #hasProcessMetrics = false;
 
@@ -147,6 +150,7 @@ export class Monitor {
       },
     });
     addCertificateMetrics(this.registry, () => this.#renderer?.certificates);
+    addTrafficMetrics(this.registry, () => this.#traffic);
     const revision = () => this.#buildReport().revision;
     new Gauge({
       ...metricOptions('revision', 'Latest store revision reflected in a rendered file.'),
@@ -160,6 +164,10 @@ export class Monitor {
   watch(renderer: MonitoredRenderer, proxy?: MonitoredProxy): void {
     this.#renderer = renderer;
     this.#proxy = proxy;
+  }
+
+  watchTraffic(traffic: TrafficMonitor): void {
+    this.#traffic = traffic;
   }
 
   get #trouble(): string | undefined {

@@ -13,6 +13,7 @@ import { Backoff } from '../../lib/host/wait.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import { formatPublishedKey, type PublishedTemplate } from '../../model/renderer-report.ts';
 import type { StatusPublisher } from '../render/renderer.ts';
+import type { TrafficReports } from '../traffic/traffic-reports.ts';
 import { SubscriberReports } from './subscriber-reports.ts';
 
 export const LEASE_SECONDS = 30;
@@ -36,6 +37,8 @@ export interface PublisherOptions {
   withOutput: boolean;
   /** Started with the first reports, and closed with the publisher. */
   reporter?: NodeReporter | undefined;
+  /** Started with the first reports, and closed with the publisher. */
+  traffic?: TrafficReports | undefined;
   log: Logger;
   /** Default: {@link PERSISTENT_FAILURE_MS}. */
   steadyMs?: number;
@@ -44,6 +47,7 @@ export interface PublisherOptions {
 export class Publisher extends ManagedKeys implements StatusPublisher {
   readonly withOutput: boolean;
   readonly reporter: NodeReporter | undefined;
+  readonly traffic: TrafficReports | undefined;
   protected override readonly title = 'the template reports';
   readonly #options: PublisherOptions;
   readonly #subscribers: SubscriberReports;
@@ -69,6 +73,7 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
       uses: () => listUsedServices([...this.#reports.values()]),
       certificateGroup: () => [...this.#reports.values()].find(({ routing }) => routing)?.routing?.certificates?.group,
     });
+    this.traffic = options.traffic;
     this.on('written', () => {
       this.#hasWarned = false;
     });
@@ -92,6 +97,7 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
       leaveKeys ? this.handOver() : super.close(),
       this.reporter?.close(leaveKeys),
       this.#subscribers.close(leaveKeys),
+      this.traffic?.close(leaveKeys),
     ]);
   }
 
@@ -122,6 +128,7 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
     this.#reports = new Map(reports);
     this.reporter?.begin();
     this.#subscribers.update([...this.#reports.values()]);
+    this.traffic?.updateRoutes([...this.#reports.values()]);
     if (isDeepStrictEqual(values, this.#values)) return;
     this.#values = values;
     this.reconcile();

@@ -42,6 +42,7 @@ import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.
 import { toDependencyKey } from '../services/service-reader.ts';
 import { StagedFileCleaner } from '../targets/stale-stages.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
+import type { CountedProxy } from '../traffic/traffic-monitor.ts';
 import { AcceptedTemplates } from './accepted-templates.ts';
 import { AppliedServices } from './applied-services.ts';
 import { KeyDiscovery } from './key-discovery.ts';
@@ -339,6 +340,18 @@ export class Renderer {
   /** Number of keys that templates still see even though the store has lost them. */
   get retainedKeys(): number {
     return this.#mirror?.retainedKeys ?? 0;
+  }
+
+  /** The proxies whose requests can be counted. */
+  get proxies(): CountedProxy[] {
+    return [...this.#resourceSets.values()].flatMap(({ set }) => {
+      const socket = set.resource.reload.haproxySocket;
+      return socket === undefined ? [] : { socket, listServices: () => set.usedServices };
+    });
+  }
+
+  get catalog(): ServiceCatalog | undefined {
+    return this.#catalog;
   }
 
   get certificates(): CertificateStatus | undefined {

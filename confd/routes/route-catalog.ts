@@ -68,6 +68,7 @@ export class RouteCatalog {
   readonly #claims = new Map<string, ServiceClaims>();
   #summary: Pick<RoutingReport, 'retained' | 'held'> = { retained: [], held: [] };
   #refusals: Refusals = new Map();
+  #table: RouteTable | undefined;
   #status: 'unused' | 'requested' | 'loaded' = 'unused';
   #loading: Promise<void> | undefined;
 
@@ -92,6 +93,11 @@ export class RouteCatalog {
   get report(): RoutingReport {
     const certificates = this.https?.report ?? { certificateProblems: [] };
     return { policy: this.#policy, ...this.#summary, unserved: this.#probe?.unserved, ...certificates };
+  }
+
+  /** That of the last render, with the problems of its sites. */
+  get table(): RouteTable | undefined {
+    return this.#table;
   }
 
   /** What a template that does not apply options refuses. */
@@ -133,6 +139,7 @@ export class RouteCatalog {
     this.#summary = summarize(table);
     const { sites, problems } = arrangeSites(table, this.#policy, [...(this.certificateChoices?.keys() ?? [])]);
     this.#problemLog.update([...full.problems, ...problems]);
+    this.#table = { routes: table.routes, problems: [...table.problems, ...problems] };
     const services = new Map(names.filter((name) => isRouted(this.#getClaims(name))).map(withoutHeld));
     for (const { service, usable } of table.routes)
       for (const { id, held } of usable) if (held) services.get(service)!.push(id);

@@ -13,6 +13,7 @@ import { DEFAULT_PREFIXES } from '../services/layout.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { READS_PREFIX } from '../services/reads.ts';
 import { NAME_KEY } from '../store-name.ts';
+import { TRAFFIC_PREFIX } from '../traffic/records.ts';
 
 export const PRESETS = ['agent', 'renderer', 'load-balancer', 'application', 'publisher', 'viewer', 'backup'] as const;
 export type Preset = (typeof PRESETS)[number];
@@ -81,6 +82,7 @@ export const RULES: readonly Rule[] = [
   { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
   // The records are encrypted, so a viewer learns only the names and the validity of the certificates.
   { prefixes: [CERTIFICATES_PREFIX], read: ['viewer'], readwrite: ['load-balancer'] },
+  { prefixes: [TRAFFIC_PREFIX], scopedBy: 'service', read: ['publisher', 'viewer'], readwrite: ['load-balancer'] },
   { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
   { prefixes: [''], read: ['backup'] },
 ];

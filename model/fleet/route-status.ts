@@ -1,18 +1,22 @@
 /** The operator's view of the declared routes: what each renderer makes of them. Shown by the CLI and the console. */
 import { append, compareCodeUnits, compareNames, groupBy } from '../grouping.ts';
 import { InvalidRecord } from '../invalid-record.ts';
+import { isOneOf } from '../json.ts';
 import { collectClaims, declaresRoutes, type RoutedInstance, type RouteProblem } from '../routes/claims.ts';
 import { formatRoute, formatVariant, parseRoute, parseRouteOrPlaceholder } from '../routes/route.ts';
 import { arrangeSites } from '../routes/sites.ts';
-import { buildRouteTable, isPlaceholder } from '../routes/table.ts';
+import { buildRouteTable, isPlaceholder, type RouteTable } from '../routes/table.ts';
 import type { RoutingReport } from '../routing-report.ts';
 import type { ServiceState } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
+import type { ServiceRoutes } from '../traffic/records.ts';
 import type { Fleet } from './fleet.ts';
 import type { InstanceState } from './instance-status.ts';
+import { isSameList } from './rendered.ts';
 import {
   findOptionProblem,
   findProbeDoubt,
+  findRendererDoubt,
   listRouteRenderers,
   PERMISSIVE_ROUTING,
   type ReportedFile,
@@ -80,6 +84,8 @@ export interface RouteSources extends Fleet {
   /** Whether the instances of all services were read. If not, another service may have any of the routes. */
   readonly hasAllServices: boolean;
   readonly hasAllFiles: boolean;
+  /** The renderers' own verdicts, which replace the computed ones if some services or reports cannot be read. */
+  readonly verdicts?: readonly (ServiceRoutes & { readonly service: string })[];
 }
 
 type Declaration = Pick<RouteStatus, 'route' | 'service'>;
@@ -100,7 +106,14 @@ const UNREAD_SERVICES: RouteDoubt = {
 /** Sorted by route and service. With `only`, returns the routes of that service. */
 export function buildRouteStatuses(sources: RouteSources, only?: string): RouteStatus[] {
   const renderers = listRouteRenderers(sources.files, sources.nodes, sources.hasAllFiles);
-  const findings = groupBy(collectFindings(sources, renderers, only), formatId);
+  const isComplete = sources.hasAllServices && sources.hasAllFiles;
+  const verdicts = groupBy(isComplete ? [] : (sources.verdicts ?? []), ({ service }) => service);
+  const computed = groupBy(collectFindings(sources, renderers, only), ({ service }) => service);
+  const all = [...computed].flatMap(([service, own]) => {
+    const reported = verdicts.get(service);
+    return reported ? reported.flatMap((verdict) => adoptVerdicts(verdict, own, sources)) : own;
+  });
+  const findings = groupBy(all, formatId);
   const declarers = groupDeclarers(sources.services.filter(({ name }) => name === (only ?? name)));
   const heldRoutes = groupBy(
     renderers.flatMap(({ routing }) => routing.held),
@@ -120,8 +133,11 @@ export function buildRouteStatuses(sources: RouteSources, only?: string): RouteS
       isDrained:
         held === 0 && states.length > 0 && states.every((state) => state === 'draining' || state === 'maintenance'),
       // A service that was not read may have taken over the route.
-      outage: sources.hasAllServices ? own.find(({ outage }) => outage !== undefined)?.outage : undefined,
-      outcomes: toOutcomes(own, renderers.length),
+      outage:
+        sources.hasAllServices || verdicts.has(first.service)
+          ? own.find(({ outage }) => outage !== undefined)?.outage
+          : undefined,
+      outcomes: toOutcomes(own, verdicts.get(first.service)?.length ?? renderers.length),
     };
   });
   return statuses.sort((a, b) => compareCodeUnits(a.route, b.route) || compareNames(a.service, b.service));
@@ -147,6 +163,37 @@ function collectFindings(
         const override = !isRouteProblem(finding.state) && (doubt ?? findProbeDoubt(name, routing, finding.route));
         return { ...finding, ...override, renderer: name };
       });
+    });
+  });
+}
+
+/** `computed` are the service's findings as far as they follow from its own instances. */
+function adoptVerdicts(
+  { service, node, routes, applied }: ServiceRoutes & { readonly service: string },
+  computed: readonly Finding[],
+  { records, nodes }: RouteSources,
+): RendererFinding[] {
+  const own = records.filter(({ instance }) => instance.name === service);
+  const pending = { state: 'pending', reason: `the proxy on ${node} does not have the current instances yet` } as const;
+  const absence = findRendererDoubt(
+    node,
+    nodes.find(({ name }) => name === node),
+  );
+  const lag = applied === undefined || isSameList(applied, own) ? undefined : pending;
+  const doubt: RouteDoubt | undefined = absence === undefined ? lag : { state: 'unknown', reason: absence };
+  const reported = groupBy(routes, ({ route }) => formatId({ route, service }));
+  return [...groupBy(computed, formatId)].flatMap(([id, alike]) => {
+    const base = { route: alike[0]?.route ?? '', service, renderer: node };
+    const outage = alike.find((each) => each.outage !== undefined)?.outage;
+    return (reported.get(id) ?? [pending]).map(({ state: text, reason }): RendererFinding => {
+      const state = isOneOf(text, Object.keys(ROUTE_STATE_LABELS) as RouteState[]) ? text : 'unknown';
+      const verdict = { state, ...(reason !== undefined && { reason }) };
+      return {
+        ...base,
+        ...verdict,
+        ...(state === 'unavailable' && outage && { outage }),
+        ...(!isRouteProblem(state) && doubt),
+      };
     });
   });
 }
@@ -203,7 +250,14 @@ function evaluateRouting(
     return route === undefined ? [] : { route, service };
   });
   const table = buildRouteTable(claims, policy, retained);
-  const problems = [...table.problems, ...arrangeSites(table, policy).problems];
+  return describeTable(
+    { routes: table.routes, problems: [...table.problems, ...arrangeSites(table, policy).problems] },
+    routing,
+  );
+}
+
+/** What a renderer makes of each declaration, provided that it has applied `table`. */
+export function describeTable(table: RouteTable, routing: RoutingReport): Finding[] {
   // A placeholder is reported as an invalid route for as long as it has instances.
   const listed = table.routes.filter((claim) => !isPlaceholder(claim) || claim.instances.length === 0);
   const served = listed.map(({ route, service, instances, usable }): Finding => {
@@ -221,7 +275,7 @@ function evaluateRouting(
     ...problem,
     state: kind === 'rejected' && servedIds.has(formatId(problem)) ? 'partial' : kind,
   });
-  return [...served, ...problems.map(toFinding)];
+  return [...served, ...table.problems.map(toFinding)];
 }
 
 /** Why an instance in each state receives none of a route's requests. */

@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: "Certificates on {{ $labels.instance }} are missing, expiring or not served (count: {{ $value }})"
           description: Clients cannot use HTTPS for some hosts, or soon will not. Run `rosterctl failing` for the cause, and `rosterctl certificate list` for all hosts.
+      - alert: RosterRequestsFailing
+        expr: roster_confd_traffic_findings > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Real requests through {{ $labels.instance }} are failing ({{ $labels.kind }} count: {{ $value }})"
+          description: Health checks may still pass. Run `rosterctl failing` for the route, the instance and the counts.
       - alert: RosterRolloutHalted
         expr: max by (job) (roster_rollouts_halted or roster_confd_rollouts_halted) > 0
         for: 1m

@@ -495,7 +495,9 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/util',
   ],
   'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host', 'lib/process'],
+  'confd/traffic': ['confd/reload/haproxy/session.ts', 'client', 'model', 'lib/host', 'core/errors.ts'],
   'confd/render': [
+    'confd/traffic',
     'confd/routes',
     'confd/events.ts',
     'confd/targets',

@@ -9,14 +9,17 @@ const PROMPT = '\n> ';
 
 export class Session {
   readonly #path: string;
+  readonly #responseCharsMax: number;
   readonly #socket: Socket;
   readonly #responseCallbacks: ((response: string) => void)[] = [];
   #buffer = '';
+  #tail = '';
   #rejectPending: (error: Error) => void = () => {};
   /** Rejects when the connection fails. */
   readonly #failure: Promise<never>;
 
-  constructor(path: string) {
+  constructor(path: string, responseCharsMax = RESPONSE_CHARS_MAX) {
+    this.#responseCharsMax = responseCharsMax;
     this.#path = path;
     this.#failure = new Promise((_resolve, reject) => {
       this.#rejectPending = reject;
@@ -66,9 +69,12 @@ export class Session {
   }
 
   #receive(chunk: string): void {
-    const responses = (this.#buffer + chunk).split(PROMPT);
+    // Searching the whole buffer for each chunk would take quadratic time.
+    const hasPrompt = (this.#tail + chunk).includes(PROMPT);
+    this.#tail = (this.#tail + chunk).slice(1 - PROMPT.length);
+    const responses = hasPrompt ? (this.#buffer + chunk).split(PROMPT) : [this.#buffer + chunk];
     this.#buffer = responses.pop()!;
     for (const response of responses) this.#responseCallbacks.shift()?.(response.trim());
-    if (this.#buffer.length > RESPONSE_CHARS_MAX) this.#fail('the response is too large');
+    if (this.#buffer.length > this.#responseCharsMax) this.#fail('the response is too large');
   }
 }

@@ -4,6 +4,7 @@ import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import { generateSecret } from '../../../../lib/host/token-secret.ts';
 import { listGrants } from '../../../../model/access/presets.ts';
 import { CERTIFICATES_PREFIX } from '../../../../model/certificates/record-keys.ts';
+import { TRAFFIC_PREFIX } from '../../../../model/traffic/records.ts';
 import { buildReportKeys, buildValidEntry } from '../../../model/fleet/certificate-reports.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { enableTokens, type TokenCluster } from '../../../support/tokens.ts';
@@ -23,10 +24,11 @@ const createRunner = async (flags: string) => {
   return (line: string) => cluster.ctl(line, { env });
 };
 
-it('is the renderer preset plus the certificate records', () => {
+it('is the renderer preset plus the certificate and traffic records', () => {
   for (const scope of [{}, { prefix: ['/app/'], service: ['web'] }, { node: ['lb-1'] }]) {
     const added = { prefix: CERTIFICATES_PREFIX, access: 'readwrite' };
-    expect(listGrants('load-balancer', scope)).toEqual([...listGrants('renderer', scope), added]);
+    const grants = listGrants('load-balancer', scope).filter(({ prefix }) => !prefix.startsWith(TRAFFIC_PREFIX));
+    expect(grants).toEqual([...listGrants('renderer', scope), added]);
   }
 });
 

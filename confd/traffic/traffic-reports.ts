@@ -1,0 +1,133 @@
+/** Publishes a renderer's findings and route states under the services concerned. Nothing is written while they stay the same. */
+import { createHash } from 'node:crypto';
+import type { EtcdClient } from '../../client/kv/api.ts';
+import { isDenial } from '../../client/kv/denial.ts';
+import { ManagedKeys } from '../../client/presence/kept-keys.ts';
+import type { DesiredKeys } from '../../client/presence/lease-writer.ts';
+import { isTransient } from '../../core/errors.ts';
+import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { Backoff } from '../../lib/host/wait.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import type { RouteTable } from '../../model/routes/table.ts';
+import { formatTrafficKey, TRAFFIC_PREFIX } from '../../model/traffic/records.ts';
+import { buildVerdicts } from './route-verdicts.ts';
+import type { ServiceFinding } from './traffic-monitor.ts';
+
+export const FINDINGS_MAX = 1_000;
+const LEASE_SECONDS = 30;
+const RETRY_MIN_MS = 1_000;
+/** A renderer without the permission keeps asking. */
+const RETRY_MAX_MS = 60_000;
+/** Each update compares all keys, so a load balancer with many services updates them less often. */
+const DELAY_MS_PER_SERVICE = 2;
+
+const digest = (parts: readonly unknown[]): string =>
+  createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 16);
+
+class RecordSet extends ManagedKeys {
+  protected override readonly title = 'the traffic records';
+  readonly #onProblem: (cause: unknown) => void;
+  #texts: ReadonlyMap<string, string> = new Map();
+  #values: DesiredKeys = new Map();
+
+  constructor(client: EtcdClient, onProblem: (cause: unknown) => void) {
+    const policy = {
+      watchPrefix: TRAFFIC_PREFIX,
+      allowWriteOnly: true,
+      backoff: new Backoff(RETRY_MIN_MS, RETRY_MAX_MS),
+    };
+    super(client, { ttlSeconds: LEASE_SECONDS }, policy);
+    this.#onProblem = onProblem;
+  }
+
+  update(records: readonly (readonly [key: string, value: object])[]): void {
+    const texts = new Map(records.map(([key, value]) => [key, JSON.stringify(value)]));
+    if (texts.size === this.#texts.size && [...texts].every(([key, text]) => this.#texts.get(key) === text)) return;
+    this.#texts = texts;
+    this.#values = new Map([...texts].map(([key, text]) => [key, Buffer.from(text)]));
+    this.reconcile();
+  }
+
+  override close(leaveKeys = false): Promise<void> {
+    return leaveKeys ? this.handOver() : super.close();
+  }
+
+  protected override wanted(): DesiredKeys {
+    return this.#values;
+  }
+
+  protected override reportProblem({ cause }: Error): void {
+    this.#onProblem(cause);
+  }
+}
+
+export interface Reporter {
+  readonly node: string;
+  /** Distinguishes the renderers of a node. */
+  readonly identity: string;
+  readonly log: Logger;
+}
+
+export class TrafficReports {
+  readonly #reporter: Reporter;
+  readonly #findings: RecordSet;
+  readonly #routes: RecordSet;
+  readonly #updater = new ScheduledTask(() => this.#publishRoutes(), { unref: true });
+  #readTable: () => RouteTable | undefined = () => undefined;
+  #latest: { readonly table: RouteTable; readonly templates: readonly PublishedTemplate[] } | undefined;
+  #serviceCount = 0;
+  #hasWarned = false;
+
+  constructor(client: EtcdClient, reporter: Reporter) {
+    this.#reporter = reporter;
+    this.#findings = new RecordSet(client, (cause) => this.#warn(cause));
+    this.#routes = new RecordSet(client, (cause) => this.#warn(cause));
+  }
+
+  follow(readTable: () => RouteTable | undefined): void {
+    this.#readTable = readTable;
+  }
+
+  /** `templates` must be the current reports. */
+  updateRoutes(templates: readonly PublishedTemplate[]): void {
+    const table = this.#readTable();
+    if (table === undefined) return;
+    this.#latest = { table, templates };
+    this.#updater.runIn(this.#serviceCount * DELAY_MS_PER_SERVICE);
+  }
+
+  updateFindings(findings: readonly ServiceFinding[]): void {
+    const { node, identity } = this.#reporter;
+    this.#findings.update(
+      findings.slice(0, FINDINGS_MAX).map(({ service, ...finding }) => {
+        const name = digest([node, identity, finding.route, finding.instance]);
+        return [formatTrafficKey(service, 'finding', name), { node, ...finding }];
+      }),
+    );
+  }
+
+  /** With `leaveKeys`, the route states remain for a successor. Its findings start afresh. */
+  async close(leaveKeys: boolean): Promise<void> {
+    await this.#updater.close();
+    await Promise.all([this.#routes.close(leaveKeys), this.#findings.close()]);
+  }
+
+  #publishRoutes(): void {
+    const { node, identity } = this.#reporter;
+    const { table, templates } = this.#latest!;
+    const verdicts = buildVerdicts(node, table, templates);
+    const name = digest([node, identity]);
+    this.#serviceCount = verdicts.size;
+    this.#routes.update([...verdicts].map(([service, routes]) => [formatTrafficKey(service, 'routes', name), routes]));
+  }
+
+  /** The renderer itself reports an unreachable store. */
+  #warn(cause: unknown): void {
+    if (this.#hasWarned || isTransient(cause)) return;
+    this.#hasWarned = true;
+    const remedy = isDenial(cause) ? '; grant this renderer the load-balancer preset' : '';
+    const fields = { error: toErrorMessage(cause), prefix: TRAFFIC_PREFIX };
+    this.#reporter.log.warn(fields, `cannot publish route states and failing requests; routing continues${remedy}`);
+  }
+}
