@@ -16,6 +16,8 @@ import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { listRows } from '../../../model/rollout-status/rows.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { FAILURES_PREFIX, parseFailureRecord } from '../../../model/services/failure.ts';
+import { describeFinding } from '../../../model/traffic/finding-text.ts';
+import { TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
@@ -32,6 +34,7 @@ import {
   wasRead,
 } from '../services/read-fleet.ts';
 import { listRoutes, readServiceRoutes } from '../services/read-routes.ts';
+import { formatSince, readTraffic, type ServiceFinding, suggestRemedy } from '../services/read-traffic.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachableSeconds } from '../services/unreachable.ts';
 import { findIgnoredDeletions, type IgnoredDeletion } from './deletion-checks.ts';
@@ -51,6 +54,7 @@ interface Issue {
     | 'rollout'
     | 'configuration'
     | 'route'
+    | 'traffic'
     | 'certificate'
     | 'include';
   readonly name: string;
@@ -72,7 +76,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted, paused and blocked rollouts,\nand the unhealthy or crashing instances of rollout groups. A service name also\nselects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable include files. A conflict is not listed once the instances that lose it\nare drained, so drain the old service when you move a route. A released prefix\nwhose keys were all deleted is listed while instances keep its last values.\nWithout a service name, it also lists certificates that are unusable, missing,\nexpired, overdue for renewal or not served by the proxy, and certificate records\nthat a renderer cannot read.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted, paused and blocked rollouts,\nand the unhealthy or crashing instances of rollout groups. A service name also\nselects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable include files. A conflict is not listed once the instances that lose it\nare drained, so drain the old service when you move a route. A released prefix\nwhose keys were all deleted is listed while instances keep its last values.\nWithout a service name, it also lists certificates that are unusable, missing,\nexpired, overdue for renewal or not served by the proxy, and certificate records\nthat a renderer cannot read.\nBehind HAProxy, so are routes and instances that fail real requests.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => listFailures(context, service));
 }
@@ -97,9 +101,12 @@ export async function listFailures(context: Context, service: string | undefined
   const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
   const nodes = await findNodeIssues(context, view, service);
   const groups = await findGroups(context, service);
-  const routes = service === undefined ? listRoutes(view) : await readServiceRoutes(context, view, service);
+  const traffic = await readTraffic(context, service);
+  const routes = service === undefined ? listRoutes(view, traffic) : await readServiceRoutes(context, view, service);
+  if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   const issues = [
     ...instances,
+    ...traffic.findings.map(toTrafficIssue),
     ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
     ...findFailedFiles(view, service),
     ...routes.flatMap(findRouteIssues),
@@ -168,6 +175,20 @@ function findRouteIssues({ route: name, service, isDrained, outage, outcomes }: 
   if (outage === undefined) return issues;
   const host = outcomes.find(({ state }) => state === 'unavailable')?.renderers.join(', ') ?? '';
   return [...issues, { kind: 'route', name, service, host, reasons: [`${ROUTE_STATE_LABELS.unavailable}: ${outage}`] }];
+}
+
+function toTrafficIssue(finding: ServiceFinding): Issue {
+  const { route: name, service, instance: id, node: host, endpoints } = finding;
+  const [since, reasons] = [formatSince(finding), [describeFinding(finding), suggestRemedy(finding)]];
+  return {
+    kind: 'traffic',
+    name,
+    service,
+    ...(id !== undefined && { id, address: endpoints[0] }),
+    host,
+    since,
+    reasons,
+  };
 }
 
 function findProxyIssues({ records }: FleetView): Issue[] {
@@ -239,6 +260,8 @@ function describeFailedFile(host: string, record: PublishedTemplate): Issue[] {
 
 function describeSubject({ kind, name, id, host, address, prefix, service }: Issue): string {
   if (kind === 'route') return `route ${quote(name)} of ${service}${host && ` on ${host}`}`;
+  if (kind === 'traffic')
+    return `requests for ${quote(name)} to ${service}${id === undefined ? '' : `/${id}`} on ${host}`;
   if (kind === 'certificate') return `certificates for ${name} on ${host}`;
   if (kind === 'include') return `include files for ${name} on ${host}`;
   if (kind === 'configuration') return `configuration ${name} on ${host}`;

@@ -12,16 +12,20 @@ import {
   mayHaveRoutes,
   type RouteStatus,
 } from '../../../model/fleet/route-status.ts';
+import { groupBy } from '../../../model/grouping.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
 import { buildView, type FleetReadScope, type FleetView, readSources, wasRead } from './read-fleet.ts';
+import { readTraffic, type ServiceFinding, type Traffic } from './read-traffic.ts';
 
 const listFiles = ({ records }: FleetView) => records.filter((part) => part.kind === 'file');
 
 export interface ListedRoute extends RouteStatus {
   /** Omitted if no load balancer reports one for the host, or none accepts the route. */
   readonly certificate?: CertificateStatus | undefined;
+  /** What real requests show. */
+  readonly findings: readonly ServiceFinding[];
 }
 
 export function toCertificateSources(view: FleetView): CertificateSources {
@@ -29,7 +33,7 @@ export function toCertificateSources(view: FleetView): CertificateSources {
 }
 
 /** `view` must be a read of all services in the default layouts. */
-export function listRoutes(view: FleetView, service?: string): ListedRoute[] {
+export function listRoutes(view: FleetView, traffic: Traffic, service?: string): ListedRoute[] {
   const records = view.records.flatMap((part) =>
     part.kind !== 'instance' || part.record instanceof InvalidRecord
       ? []
@@ -37,13 +41,15 @@ export function listRoutes(view: FleetView, service?: string): ListedRoute[] {
   );
   const hasAllServices = DEFAULT_ROOTS.every((root) => wasRead(view, root));
   const hasAllFiles = wasRead(view, PUBLISHED_PREFIX);
-  const routes = buildRouteStatuses({ ...view, records, files: listFiles(view), hasAllServices, hasAllFiles }, service);
+  const { verdicts } = traffic;
+  const sources = { ...view, records, files: listFiles(view), hasAllServices, hasAllFiles, verdicts };
+  const findings = groupBy(traffic.findings, ({ service, route }) => `${service} ${route}`);
   const findCertificate = createCertificateFinder(buildCertificateStatuses(toCertificateSources(view)));
-  return routes.map((status) =>
-    status.outcomes.every(({ state }) => isRouteProblem(state))
-      ? status
-      : { ...status, certificate: findCertificate(status.route) },
-  );
+  return buildRouteStatuses(sources, service).map((status) => {
+    if (status.outcomes.every(({ state }) => isRouteProblem(state))) return { ...status, findings: [] };
+    const own = findings.get(`${status.service} ${status.route.replace(/:.*/s, '')}`) ?? [];
+    return { ...status, certificate: findCertificate(status.route), findings: own };
+  });
 }
 
 /** `view` is a read of the service `name`. The other services are read only if it has routes. */
@@ -51,5 +57,5 @@ export async function readServiceRoutes(context: Context, view: FleetView, name:
   const service = view.services.find((each) => each.name === name) ?? { name, instances: [] };
   if (!mayHaveRoutes(service, listFiles(view))) return [];
   const scope: FleetReadScope = { required: [], optional: ['instances', 'failures', 'overrides', 'nodes', 'files'] };
-  return listRoutes(buildView(await readSources(context, scope), scope), name);
+  return listRoutes(buildView(await readSources(context, scope), scope), await readTraffic(context, name), name);
 }

@@ -2,11 +2,20 @@
 import type { Command } from 'commander';
 import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
 import type { RouteStatus } from '../../../model/fleet/route-status.ts';
+import { TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
 import type { Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { checkNames, formatNameList, isJson, quote } from './format.ts';
-import { type FleetView, findService, readFleet, warnIfFilesUnreadable, wasRead } from './read-fleet.ts';
+import {
+  type FleetView,
+  findService,
+  readFleet,
+  warnIfFilesUnreadable,
+  warnPermissionDenied,
+  wasRead,
+} from './read-fleet.ts';
 import { listRoutes } from './read-routes.ts';
+import { readTraffic } from './read-traffic.ts';
 import { printRoutes, routeToJson } from './route-table.ts';
 import { STATUS_SOURCES } from './show.ts';
 
@@ -27,8 +36,10 @@ async function showRoutes(context: Context, service: string | undefined): Promis
   const json = isJson(context);
   checkNames(service);
   const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
-  warnIfFilesUnreadable(context, view);
-  const routes = listRoutes(view, service);
+  const traffic = await readTraffic(context, service);
+  if (traffic.verdicts.length === 0) warnIfFilesUnreadable(context, view);
+  const routes = listRoutes(view, traffic, service);
+  if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   warnIfUnregistered(context, view, service);
   if (service !== undefined && routes.length === 0) await findService(context, view, service, {});
   warnIfHeld(context, view, routes, service);

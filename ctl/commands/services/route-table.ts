@@ -7,11 +7,13 @@ import {
   type RouteOutcome,
   type RouteStatus,
 } from '../../../model/fleet/route-status.ts';
+import { describeFinding } from '../../../model/traffic/finding-text.ts';
 import type { Context } from '../../context/context.ts';
 import { type Column, getTerminalWidth, printColumns, printText } from '../../output/columns.ts';
 import { certificateToJson } from './certificate-format.ts';
-import { formatNameList, quote } from './format.ts';
+import { formatNameList, formatQuantity, quote } from './format.ts';
 import type { ListedRoute } from './read-routes.ts';
+import { findingToJson } from './read-traffic.ts';
 
 /** The width that the gaps, HEALTHY and a wrapped STATUS need. */
 const RESERVED_WIDTH = 35;
@@ -33,6 +35,15 @@ function labelCertificate({ certificate }: ListedRoute): string | undefined {
   if (certificate === undefined) return undefined;
   const isShown = isCertificateProblem(certificate.state) || certificate.state === 'pending';
   return isShown ? `certificate ${labelCertificateState(certificate)}` : undefined;
+}
+
+function labelRoute(route: ListedRoute): string {
+  const { findings, outcomes } = route;
+  const isFailing = findings.some(({ instance }) => instance === undefined);
+  const { size } = new Set(findings.flatMap(({ instance }) => instance ?? []));
+  const traffic = isFailing ? 'failing' : size > 0 && `${formatQuantity(size, 'instance')} failing`;
+  const shown = isFailing ? { ...route, outcomes: outcomes.filter(({ state }) => state !== 'active') } : route;
+  return [summarizeRoute(shown), traffic, labelCertificate(route)].filter(Boolean).join('; ');
 }
 
 /** Keeps both ends, because routes often differ only in their paths. */
@@ -57,13 +68,14 @@ export function printRoutes(context: Context, routes: readonly ListedRoute[]): v
     { title: 'ROUTE', cell: (route) => shorten(formatRouteText(route), routeWidth) },
     { title: 'SERVICE', cell: ({ service }) => shorten(service, serviceWidth) },
     { title: 'HEALTHY', cell: ({ healthy, total }) => `${healthy}/${total}` },
-    { title: 'STATUS', cell: (route) => [summarizeRoute(route), labelCertificate(route)].filter(Boolean).join('; ') },
+    { title: 'STATUS', cell: labelRoute },
   ];
   printColumns(context, columns, routes);
   const notes = routes.flatMap((route) => {
     const subject = `${formatRouteText(route)} (${route.service})`;
     const problems = route.outcomes.flatMap(({ state, reasons }) => (isRouteProblem(state) ? reasons : []));
     if (route.outage !== undefined) problems.push(`no instance is in use: ${route.outage}`);
+    problems.push(...route.findings.map((finding) => `on ${finding.node}, ${describeFinding(finding)}`));
     const isShortened = formatRouteText(route).length > routeWidth || route.service.length > serviceWidth;
     if (problems.length > 0) return problems.map((reason) => `${subject}: ${reason}`);
     return isShortened ? `${subject}: ${summarizeRoute(route)}` : [];
@@ -82,5 +94,17 @@ export function printRoutes(context: Context, routes: readonly ListedRoute[]): v
 export function routeToJson(status: ListedRoute): object {
   const { route, service, healthy, total, held, outage, outcomes } = status;
   const certificate = status.certificate && certificateToJson(status.certificate);
-  return { route, service, healthy, total, held, status: summarizeRoute(status), outage, outcomes, certificate };
+  const findings = status.findings.length === 0 ? undefined : status.findings.map(findingToJson);
+  return {
+    route,
+    service,
+    healthy,
+    total,
+    held,
+    status: summarizeRoute(status),
+    outage,
+    outcomes,
+    certificate,
+    findings,
+  };
 }
