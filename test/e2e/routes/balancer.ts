@@ -88,7 +88,8 @@ export class Balancer {
     if (this.#program !== undefined) await symlink(this.#program, join(this.directory, 'bin', this.proxy));
     [this.httpPort, this.httpsPort, this.store] = [await freePort(), await freePort(), shared ?? (await startRoster())];
     this.#ownsStore = shared === undefined;
-    this.client = new Client({ endpoints: [this.store.endpoint] });
+    // Concurrent tests start many processes at once.
+    this.client = new Client({ endpoints: [this.store.endpoint], dialTimeoutMs: 60_000, timeoutMs: 60_000 });
   }
 
   /** Restarts the renderer and its proxy. Unless `keepState` is set, they remember nothing. */
