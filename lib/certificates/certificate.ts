@@ -7,6 +7,9 @@ export const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTI
 /** Debian's level, which rejects SHA-1 signatures and RSA keys under 2,048 bits. */
 const STRICT_CIPHERS = 'DEFAULT@SECLEVEL=2';
 
+/** The proxies load a key on another curve, but then fail every handshake. */
+const TLS_CURVE = /^(?:prime256v1|secp384r1|secp521r1|brainpoolP(?:256|384|512)r1)$/;
+
 export interface Certificate {
   /** The chain, followed by the key. */
   readonly pem: string;
@@ -25,6 +28,8 @@ export function parseCertificate(text: string): Certificate {
   const privateKey = parseKey(text);
   const leaf = chain[0]!;
   if (!leaf.checkPrivateKey(privateKey)) throw new Error('the key does not match the first certificate');
+  const curve = privateKey.asymmetricKeyDetails?.namedCurve;
+  if (curve !== undefined && !TLS_CURVE.test(curve)) throw new Error(`clients do not support the curve ${curve}`);
   const cert = chain.map(String).join('');
   const key = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
   attempt('OpenSSL rejects it', () => createSecureContext({ cert, key, ciphers: STRICT_CIPHERS }));

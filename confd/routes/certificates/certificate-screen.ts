@@ -4,8 +4,9 @@
  */
 import { digest } from './digest.ts';
 
-/** The rejection may have had another cause. */
-const RECHECK_MS = 600_000;
+/** A rejection may have had another cause, so it is checked again, with backoff. */
+const RECHECK_MS_MIN = 5_000;
+const RECHECK_MS_MAX = 600_000;
 
 /** Resolves with the proxy's complaint about the certificates. Rejects if it reaches no verdict. */
 export type CertificateCheck = (pems: readonly string[]) => Promise<string | undefined>;
@@ -13,6 +14,7 @@ export type CertificateCheck = (pems: readonly string[]) => Promise<string | und
 interface Verdict {
   readonly complaint: string | undefined;
   readonly untilMs: number;
+  readonly delayMs: number;
 }
 
 export class CertificateScreen {
@@ -21,14 +23,9 @@ export class CertificateScreen {
 
   /** Returns the complaint about each of `pems` that the proxy rejects. Never rejects. */
   async findRejected(pems: readonly string[], check: CertificateCheck): Promise<Map<string, string>> {
-    const known = this.#verdicts;
-    this.#verdicts = new Map();
-    const unknown = pems.filter((pem) => {
-      const verdict = known.get(digest(pem));
-      if (verdict === undefined || verdict.untilMs <= performance.now()) return true;
-      this.#verdicts.set(digest(pem), verdict);
-      return false;
-    });
+    const wanted = new Set(pems.map(digest));
+    for (const key of this.#verdicts.keys()) if (!wanted.has(key)) this.#verdicts.delete(key);
+    const unknown = pems.filter((pem) => (this.#verdicts.get(digest(pem))?.untilMs ?? 0) <= performance.now());
     // Without a verdict, the check of the whole configuration decides.
     if (unknown.length > 0) await this.#bisect(unknown, check).catch(() => {});
     return new Map(
@@ -39,13 +36,18 @@ export class CertificateScreen {
     );
   }
 
+  #record(key: string, complaint: string | undefined): void {
+    const delayMs = Math.min(Math.max(2 * (this.#verdicts.get(key)?.delayMs ?? 0), RECHECK_MS_MIN), RECHECK_MS_MAX);
+    const untilMs = complaint === undefined ? Number.POSITIVE_INFINITY : performance.now() + delayMs;
+    this.#verdicts.set(key, { complaint, untilMs, delayMs });
+  }
+
   async #bisect(pems: readonly string[], check: CertificateCheck, isFirst = true): Promise<void> {
     const complaint = await check(pems);
     // A proxy that also complains without certificates has another problem.
     if (complaint !== undefined && isFirst && (await check([])) !== undefined) return;
     if (complaint === undefined || pems.length === 1) {
-      const untilMs = complaint === undefined ? Number.POSITIVE_INFINITY : performance.now() + RECHECK_MS;
-      for (const pem of pems) this.#verdicts.set(digest(pem), { complaint, untilMs });
+      for (const pem of pems) this.#record(digest(pem), complaint);
       return;
     }
     const middle = Math.floor(pems.length / 2);

@@ -15,8 +15,8 @@ import { REPORTED_ITEMS_MAX } from '../../../model/routing-report.ts';
 import { digest } from '../certificates/digest.ts';
 import type { CertificateGroup } from '../certificates/group.ts';
 import type { AcmeSettings } from '../certificates/settings.ts';
-import { describeDisagreement, electIssuer, findIncumbent, isBarred } from './election.ts';
-import { MemberKey } from './member-key.ts';
+import { describeDisagreement, electIssuer, findIncumbent, findObjection } from './election.ts';
+import { MemberKey, VOTES_PATH } from './member-key.ts';
 import type { Term } from './term.ts';
 import { type IssuerView, isOrderable, type Obstacle } from './view.ts';
 
@@ -25,9 +25,6 @@ export const SETTLE_MS = 10_000;
 const REVIEW_INTERVAL_MS = 1_000;
 /** Paces the writes of the member record while many hosts are being confirmed. */
 const REVIEW_DELAY_MS = 100;
-
-const BARRED =
-  "the staging CA does not replace another CA's certificates; change --acme-directory, or delete them with rosterctl certificate delete";
 
 export interface CandidateDeps {
   readonly settings: AcmeSettings | undefined;
@@ -47,6 +44,7 @@ export class Candidate {
   readonly #deps: CandidateDeps;
   readonly #reviewer = new ScheduledTask(() => this.#review(), { unref: true });
   #memberKey: MemberKey | undefined;
+  #voteKey: MemberKey | undefined;
   /** This renderer's record, and the hosts behind its digest. */
   #own: { readonly member: Member; readonly hosts: IssuerView['hosts'] } | undefined;
   /** Oldest first. */
@@ -87,7 +85,7 @@ export class Candidate {
 
   async close(): Promise<void> {
     await this.#reviewer.close();
-    await this.#resign();
+    await Promise.all([this.#resign(), this.#voteKey?.leave()]);
   }
 
   async #review(): Promise<void> {
@@ -102,7 +100,7 @@ export class Candidate {
 
   /** Returns the reason if this renderer cannot be elected. */
   async #stand(): Promise<string | undefined> {
-    const { settings, client, group } = this.#deps;
+    const { settings, client, group, node } = this.#deps;
     const [account, hosts] = [await this.#findAccount(), this.#deps.readHosts()];
     if (account === undefined || hosts === undefined) {
       [this.#members, this.#elected] = [[], undefined];
@@ -115,19 +113,24 @@ export class Candidate {
     // A new record is the youngest one.
     if (isStalled || isOverwritten) await this.#resign();
     this.#own = { member: this.#describe(account, hosts), hosts };
-    this.#memberKey ??= new MemberKey(client, group.prefix);
+    this.#memberKey ??= MemberKey.forCandidacy(client, group.prefix);
     this.#memberKey.update(this.#own.member, group.cipher);
+    this.#voteKey ??= MemberKey.forVote(client, group.prefix, node);
+    this.#voteKey.update({ node, digest: '', ...(settings && { directory: settings.directory }) }, group.cipher);
 
     const before = JSON.stringify(this.#members);
     const incumbent = findIncumbent(group.replica.listCertificates().values(), Date.now());
-    this.#members = this.#listMembers();
-    this.#elected = electIssuer(this.#members, incumbent);
+    const records = this.#listMembers();
+    const isVote = ({ path }: ListedMember): boolean => path.startsWith(VOTES_PATH);
+    this.#members = records.filter((record) => !isVote(record));
+    const electorate = { members: this.#members, votes: records.filter(isVote), incumbent };
+    this.#elected = electIssuer(electorate);
     const isElected = this.#elected?.path === this.#memberKey.path && performance.now() >= group.listedMs + SETTLE_MS;
     if (!isElected || this.#term?.account.key !== account.key) await this.#endTerm();
     if (isElected && settings !== undefined) this.#term ??= await this.#beginTerm(account, settings);
     if (JSON.stringify(this.#members) !== before) this.#term?.driver.wake();
-    if (isBarred(this.#own.member, incumbent)) return BARRED;
-    return cause === undefined || isTransient(cause) ? undefined : toErrorMessage(cause);
+    if (cause !== undefined && !isTransient(cause)) return toErrorMessage(cause);
+    return settings && findObjection(settings.directory, electorate);
   }
 
   /** Creates the account if the group has none. */

@@ -12,24 +12,40 @@ export function findIncumbent(certificates: Iterable<StoredCertificate>, nowMs: 
   return counts.sort(([, a], [, b]) => b.length - a.length)[0]?.[0];
 }
 
-/** Browsers do not trust the staging CA, so it never takes over. */
-export const isBarred = ({ directory }: Pick<Member, 'directory'>, incumbent = directory): boolean =>
-  directory === LETS_ENCRYPT_STAGING && incumbent !== directory;
-
-/** `members` are oldest first. The CA changes only once no member uses the incumbent one. */
-export function electIssuer<T extends Member>(members: readonly T[], incumbent: string | undefined): T | undefined {
-  const eligible = members.filter((member) => member.directory !== undefined && !isBarred(member, incumbent));
-  return eligible.find(({ directory }) => directory === incumbent) ?? eligible[0];
+export interface Electorate<T extends Member = Member> {
+  /** The running renderers, oldest first. */
+  readonly members: readonly T[];
+  /** One for each node, including those that have stopped within the last day. */
+  readonly votes: readonly Member[];
+  readonly incumbent: string | undefined;
 }
+
+/** Returns why a renderer with this CA must not issue. */
+export function findObjection(
+  directory: string,
+  { members, votes, incumbent = directory }: Electorate,
+): string | undefined {
+  if (directory === incumbent) return undefined;
+  if (directory === LETS_ENCRYPT_STAGING)
+    return "the staging CA does not replace another CA's certificates; change --acme-directory, or delete them with rosterctl certificate delete";
+  // Browsers do not trust the staging CA, so a node that has stopped cannot hold the group to it.
+  const voters = incumbent === LETS_ENCRYPT_STAGING ? members : [...members, ...votes];
+  const loyal = voters.filter((voter) => voter.directory === incumbent);
+  return loyal.length === 0 ? undefined : `the group's CA is ${incumbent} until ${listNodes(loyal)} has changed too`;
+}
+
+export function electIssuer<T extends Member>(electorate: Electorate<T>): T | undefined {
+  return electorate.members.find(({ directory }) => directory && findObjection(directory, electorate) === undefined);
+}
+
+const listNodes = (members: readonly Member[]): string =>
+  [...new Set(members.map(({ node }) => node))].sort().slice(0, NAMED_NODES_MAX).join(', ');
 
 /** Returns undefined if all members have the same CA and domains. */
 export function describeDisagreement(members: readonly Member[]): string | undefined {
   const describe = ({ directory, domains = [] }: Member): string =>
     directory === undefined ? 'no --acme-email' : `${directory} for ${domains.join()}`;
-  const factions = [...groupBy(members, describe)].map(([settings, own]) => {
-    const nodes = [...new Set(own.map(({ node }) => node))].sort().slice(0, NAMED_NODES_MAX);
-    return `${settings} on ${nodes.join(', ')}`;
-  });
+  const factions = [...groupBy(members, describe)].map(([settings, own]) => `${settings} on ${listNodes(own)}`);
   if (factions.length < 2) return undefined;
   return `the load balancers have different --acme flags, so challenges may fail: ${factions.sort().join('; ')}`;
 }

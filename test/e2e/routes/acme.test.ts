@@ -121,9 +121,18 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', CONCU
 
       await second.start([keyFlag, ...rig.acmeFlags, '--acme-directory=https://127.0.0.1:1/other']);
       await expectProblem(/other for .* on lb2/);
+      await first.stopRenderer();
+      await until(async () => {
+        const { certificates, certificateProblems } = (await second.readReport())!.routing!;
+        expect(certificateProblems).toEqual([expect.stringMatching(/the group's CA is .* until lb1 has changed too/)]);
+        expect(certificates?.isIssuer).toBeUndefined();
+      });
       // Now the second one is the oldest member.
       await first.start([keyFlag, ...rig.acmeFlags], true);
       await until(async () => expect((await findIssuer(rig))[0]).toBe(first));
+
+      await first.start([keyFlag, ...rig.acmeFlags, '--acme-directory=https://127.0.0.1:1/other'], true);
+      await until(async () => expect((await findIssuer(rig))[0]).toBe(second));
     },
   );
 

@@ -102,7 +102,9 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', CONCURRENT_TIMEOU
       await first.applied();
       expect(await first.ask('sha1.test')).toBe('web');
       await until(async () => expect((await handshake(first, 'good.test')).serialNumber).toBe(good.serial));
-      if (build.proxy === 'caddy') expect(first.log).toContain('rejects the directory certificate for secp256k1.test');
+      expect(first.log).toContain('clients do not support the curve secp256k1');
+      if (build.proxy === 'caddy')
+        expect(first.log).toContain('rejects the directory certificate for explicitcurve.test');
     },
   );
 

@@ -1,6 +1,17 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { CertificateScreen } from '../../../../confd/routes/certificates/certificate-screen.ts';
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }));
+afterEach(() => void vi.useRealTimers());
+
+it('accepts a certificate a few seconds after a check has failed for another reason', async () => {
+  const [screen, complaints] = [new CertificateScreen(), ['out of memory']];
+  const check = async () => complaints.pop();
+  expect((await screen.findRejected(['a'], check)).size).toBe(1);
+  vi.advanceTimersByTime(5_000);
+  expect((await screen.findRejected(['a'], check)).size).toBe(0);
+});
 
 it('finds exactly the certificates that the proxy rejects, and asks about each only once', async () => {
   await fc.assert(

@@ -18,7 +18,13 @@ it.for<[string, (string | undefined)[], string | undefined, string | undefined]>
   ['nobody rather than staging after a real CA', [STAGING], 'a', undefined],
   ['no member without --acme-email', [undefined, 'b'], undefined, 'lb1'],
 ])('elects %s', ([, directories, incumbent, node]) => {
-  expect(electIssuer(toMembers(directories), incumbent)?.node).toBe(node);
+  expect(electIssuer({ members: toMembers(directories), votes: [], incumbent })?.node).toBe(node);
+});
+
+it('keeps the CA while a node that uses it is down, unless that CA is staging', () => {
+  const elect = (incumbent: string, ...votes: string[]) =>
+    electIssuer({ members: toMembers(['b']), votes: toMembers(votes), incumbent })?.node;
+  expect([elect('a', 'b', 'a'), elect('a', 'b', 'b'), elect(STAGING, 'b', STAGING)]).toEqual([undefined, 'lb0', 'lb0']);
 });
 
 it('takes the CA of most unexpired certificates for the incumbent', () => {
