@@ -26,6 +26,8 @@ export interface Finding {
   readonly cause: FailureKind;
   /** Omitted if the proxy's own check cannot connect, so that it sends no requests. */
   readonly evidence?: Evidence | undefined;
+  /** Set if the route keeps each client on one instance, so that one client's errors can make it look faulty. */
+  readonly isSticky?: boolean | undefined;
   /** By the load balancer's clock, in Unix milliseconds. */
   readonly sinceMs: number;
 }
@@ -43,6 +45,8 @@ export interface ServiceRoutes {
   readonly routes: readonly RouteVerdict[];
   /** The instances that the states are based on. Omitted if they have not changed for a long time. */
   readonly applied?: AppliedList | undefined;
+  /** Set while the renderer counts the service's requests by instance. */
+  readonly isCounted?: boolean | undefined;
 }
 
 export type TrafficRecord = { readonly service: string } & (
@@ -61,7 +65,8 @@ export function parseTrafficRecord(key: string, text: string): TrafficRecord | u
   const fields = parseObjectOrEmpty(text);
   if (kind === 'finding' && isFinding(fields)) return { service, kind, finding: fields };
   if (kind !== 'routes' || !isServiceRoutes(fields)) return undefined;
-  return { service, kind, node: fields.node, routes: fields.routes, applied: fields.applied };
+  const { node, routes, applied, isCounted } = fields;
+  return { service, kind, node, routes, applied, isCounted: isCounted === true };
 }
 
 const isTally = (value: unknown): boolean =>
