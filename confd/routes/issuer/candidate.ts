@@ -11,6 +11,7 @@ import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import { ACCOUNT_PATH, isPathOf, type RecordPath } from '../../../model/certificates/record-keys.ts';
 import type { Account, Member } from '../../../model/certificates/records.ts';
 import { replaceValue } from '../../../model/certificates/register.ts';
+import { decodeName } from '../../../model/renderer-report.ts';
 import { REPORTED_ITEMS_MAX } from '../../../model/routing-report.ts';
 import { digest } from '../certificates/digest.ts';
 import type { CertificateGroup } from '../certificates/group.ts';
@@ -120,10 +121,8 @@ export class Candidate {
 
     const before = JSON.stringify(this.#members);
     const incumbent = findIncumbent(group.replica.listCertificates().values(), Date.now());
-    const records = this.#listMembers();
-    const isVote = ({ path }: ListedMember): boolean => path.startsWith(VOTES_PATH);
-    this.#members = records.filter((record) => !isVote(record));
-    const electorate = { members: this.#members, votes: records.filter(isVote), incumbent };
+    this.#members = this.#listMembers();
+    const electorate = { members: this.#members, votes: this.#listVotes(incumbent), incumbent };
     this.#elected = electIssuer(electorate);
     const isElected = this.#elected?.path === this.#memberKey.path && performance.now() >= group.listedMs + SETTLE_MS;
     if (!isElected || this.#term?.account.key !== account.key) await this.#endTerm();
@@ -166,9 +165,19 @@ export class Candidate {
     return [...replica.stored]
       .sort(([, a], [, b]) => a.createRevision - b.createRevision)
       .flatMap(([path]) => {
-        const member = isPathOf(path, 'members') ? replica.read(path) : undefined;
+        const member = isPathOf(path, 'members') && !path.startsWith(VOTES_PATH) ? replica.read(path) : undefined;
         return member === undefined ? [] : { ...member, path };
       });
+  }
+
+  /** A key rotation makes the vote of a stopped node unreadable, which must not change the group's CA. */
+  #listVotes(incumbent: string | undefined): Member[] {
+    const { replica } = this.#deps.group;
+    return [...replica.stored.keys()].flatMap((path) => {
+      if (!isPathOf(path, 'members') || !path.startsWith(VOTES_PATH)) return [];
+      const node = decodeName(path.slice(VOTES_PATH.length));
+      return replica.read(path) ?? { node, digest: '', ...(incumbent !== undefined && { directory: incumbent }) };
+    });
   }
 
   async #beginTerm(account: Account, settings: AcmeSettings): Promise<Term> {

@@ -1,15 +1,16 @@
 /** Chooses a group's issuer, such that one renderer with other flags cannot change the group's CA. */
 import type { Member, StoredCertificate } from '../../../model/certificates/records.ts';
-import { groupBy } from '../../../model/grouping.ts';
+import { compareCodeUnits, groupBy } from '../../../model/grouping.ts';
 import { LETS_ENCRYPT_STAGING } from '../certificates/settings.ts';
 
 const NAMED_NODES_MAX = 5;
 
-/** Returns the CA that has issued most of the unexpired certificates. */
+/** Returns the CA of the newest unexpired certificate. Those of removed hosts keep their CA, and may be the majority. */
 export function findIncumbent(certificates: Iterable<StoredCertificate>, nowMs: number): string | undefined {
-  const directories = [...certificates].flatMap(({ directory, validToMs }) => (validToMs > nowMs && directory) || []);
-  const counts = [...groupBy(directories.sort(), (directory) => directory)];
-  return counts.sort(([, a], [, b]) => b.length - a.length)[0]?.[0];
+  const ordered = [...certificates].filter(({ directory, validToMs }) => directory && validToMs > nowMs);
+  // Every renderer must break a tie in the same way.
+  ordered.sort((a, b) => b.validFromMs - a.validFromMs || compareCodeUnits(a.directory ?? '', b.directory ?? ''));
+  return ordered[0]?.directory;
 }
 
 export interface Electorate<T extends Member = Member> {
@@ -31,7 +32,10 @@ export function findObjection(
   // Browsers do not trust the staging CA, so a node that has stopped cannot hold the group to it.
   const voters = incumbent === LETS_ENCRYPT_STAGING ? members : [...members, ...votes];
   const loyal = voters.filter((voter) => voter.directory === incumbent);
-  return loyal.length === 0 ? undefined : `the group's CA is ${incumbent} until ${listNodes(loyal)} has changed too`;
+  if (loyal.length === 0) return undefined;
+  const isStopped = !members.some((member) => member.directory === incumbent);
+  const remedy = isStopped ? '; a stopped load balancer counts for up to a day' : '';
+  return `the group's CA is ${incumbent} until it has been changed on ${listNodes(loyal)} too${remedy}`;
 }
 
 export function electIssuer<T extends Member>(electorate: Electorate<T>): T | undefined {

@@ -124,9 +124,17 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', CONCU
       await first.stopRenderer();
       await until(async () => {
         const { certificates, certificateProblems } = (await second.readReport())!.routing!;
-        expect(certificateProblems).toEqual([expect.stringMatching(/the group's CA is .* until lb1 has changed too/)]);
+        expect(certificateProblems).toEqual([
+          expect.stringMatching(/the group's CA is .* until it has been changed on lb1 too/),
+        ]);
         expect(certificates?.isIssuer).toBeUndefined();
       });
+      const rotatedVote = '/_roster/certificates/default/members/votes/lb0';
+      await second.client.put(rotatedVote, 'encrypted with a key that has been removed');
+      await until(async () =>
+        expect((await second.readReport())!.routing!.certificateProblems.join()).toContain('changed on lb0, lb1 too'),
+      );
+      await second.client.delete(rotatedVote);
       // Now the second one is the oldest member.
       await first.start([keyFlag, ...rig.acmeFlags], true);
       await until(async () => expect((await findIssuer(rig))[0]).toBe(first));

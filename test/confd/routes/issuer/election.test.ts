@@ -27,18 +27,15 @@ it('keeps the CA while a node that uses it is down, unless that CA is staging', 
   expect([elect('a', 'b', 'a'), elect('a', 'b', 'b'), elect(STAGING, 'b', STAGING)]).toEqual([undefined, 'lb0', 'lb0']);
 });
 
-it('takes the CA of most unexpired certificates for the incumbent', () => {
-  const base = { pem: '', names: [], validFromMs: 0, validToMs: 9 };
-  const expired = { ...base, directory: 'old', validToMs: 1 };
-  const all = [
-    base,
-    base,
-    base,
-    expired,
-    expired,
-    expired,
-    ...['a', 'b', 'b'].map((directory) => ({ ...base, directory })),
-  ];
+it('takes the CA of the newest unexpired certificate for the incumbent', () => {
+  const issue = (directory: string | undefined, validFromMs: number, validToMs = 9) => ({
+    pem: '',
+    names: [],
+    validFromMs,
+    validToMs,
+    ...(directory && { directory }),
+  });
+  const all = [issue('a', 0), issue('a', 1), issue('b', 2), issue('expired', 3, 4), issue(undefined, 4)];
   expect([findIncumbent(all, 5), findIncumbent(all, 10)]).toEqual(['b', undefined]);
 });
 
