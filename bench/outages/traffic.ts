@@ -14,7 +14,7 @@ export interface Outcome {
 }
 
 /** Sends a request on a new connection. Uses a plain socket, which takes much less CPU time than the HTTP client. */
-export function sendRequest(host: string, port: number): Promise<Outcome> {
+export function sendRequest(host: string, port: number, site?: string): Promise<Outcome> {
   const sentMs = performance.now();
   return new Promise((resolve) => {
     let response = '';
@@ -28,18 +28,22 @@ export function sendRequest(host: string, port: number): Promise<Outcome> {
       clearTimeout(deadline);
       resolve({ sentMs, endedMs: performance.now(), ok: /^HTTP\/1\.\d 200 .*\r\n\r\nok$/s.test(response) });
     });
-    socket.write('GET / HTTP/1.0\r\n\r\n');
+    socket.write(`GET / HTTP/1.0\r\n${site === undefined ? '' : `Host: ${site}\r\n`}\r\n`);
   });
 }
 
 /** Returns a function that stops the traffic and waits for all outcomes. */
-export function startTraffic(host: string, port: number): () => Promise<Outcome[]> {
+export function startTraffic(
+  host: string,
+  port: number,
+  { perSecond = REQUESTS_PER_SECOND, site }: { perSecond?: number; site?: string } = {},
+): () => Promise<Outcome[]> {
   const startMs = performance.now();
   const requests: Promise<Outcome>[] = [];
   const timer = setInterval(() => {
-    const due = Math.floor(((performance.now() - startMs) * REQUESTS_PER_SECOND) / 1000);
-    while (requests.length < due) requests.push(sendRequest(host, port));
-  }, 1000 / REQUESTS_PER_SECOND);
+    const due = Math.floor(((performance.now() - startMs) * perSecond) / 1000);
+    while (requests.length < due) requests.push(sendRequest(host, port, site));
+  }, 1000 / perSecond);
   return () => {
     clearInterval(timer);
     return Promise.all(requests);

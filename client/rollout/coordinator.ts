@@ -24,6 +24,7 @@ import type { Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import type { KeyRange } from '../kv/key.ts';
 import { type CoordinatedInstance, createTurn } from './coordinated-instance.ts';
+import { FindingJudge } from './finding-judge.ts';
 import type { GroupSnapshot } from './group-reader.ts';
 import type { GroupStore } from './group-store.ts';
 import type { HaltKeeper } from './halt-keeper.ts';
@@ -44,6 +45,7 @@ export class Coordinator {
   readonly #store: GroupStore;
   readonly #instance: CoordinatedInstance;
   readonly #halts: HaltKeeper;
+  readonly #findings: FindingJudge;
   readonly #lease: TurnLease;
   readonly #rollCall: RollCall;
   #turn: Turn | undefined;
@@ -55,6 +57,7 @@ export class Coordinator {
     this.#store = store;
     this.#halts = halts;
     this.#instance = instance;
+    this.#findings = new FindingJudge(client, store, instance);
     this.#lease = new TurnLease(client, () => instance.wake());
     this.#rollCall = new RollCall(client, store.keys);
   }
@@ -63,6 +66,7 @@ export class Coordinator {
   async reconcile(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     try {
       const hasChanged =
+        (await this.#findings.reconcile(group, options)) ||
         (await this.#halts.reconcile(group, options)) ||
         (await this.#answerCall(group, options)) ||
         (await this.#recordBaseline(this.#halts.withoutLocallyClearedHalt(group), options)) ||
@@ -201,9 +205,8 @@ export class Coordinator {
     if (!isValid || lease?.lost.aborted) return;
     if (lease !== undefined) this.#turn = turn;
     const isHalted = findHalt(group, state.wanted.change) !== undefined;
-    this.#instance.dispatch(
-      kind === 'cure' ? { kind, isHalted } : { kind: 'turn', isAlone: group.members === 0, isHalted },
-    );
+    const [isAlone, hasFinding] = [group.members === 0, group.blame !== undefined];
+    this.#instance.dispatch(kind === 'cure' ? { kind, isHalted } : { kind: 'turn', isAlone, isHalted, hasFinding });
   }
 
   async #releaseTurn(options: CallOptions): Promise<void> {

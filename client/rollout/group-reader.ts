@@ -1,25 +1,37 @@
 /** Reads everything that an instance's decisions depend on, in one transaction whose size is independent of the group's. */
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue, RangeResponse } from '../../core/wire/messages.ts';
 import { formatPauseKey } from '../../model/releases/key-layout.ts';
 import { isDrainedByName } from '../../model/rollouts/availability.ts';
 import type { Change } from '../../model/rollouts/change.ts';
-import { formatResumeKey, parsePause, parseResumption } from '../../model/rollouts/controls.ts';
+import { formatResumeKey, parsePause, parseResumption, type Waiver } from '../../model/rollouts/controls.ts';
 import type { Group } from '../../model/rollouts/decisions.ts';
+import { findBlame } from '../../model/rollouts/findings.ts';
 import { type Baseline, parseBaseline, parseCall, parseHalt } from '../../model/rollouts/records.ts';
+import { type Finding, formatFindingPrefix, parseTrafficRecord } from '../../model/traffic/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { filterReadable, isDenial, isPermitted } from '../kv/denial.ts';
-import { decodeText, type KeyRange } from '../kv/key.ts';
+import { decodeText, type KeyRange, prefixRange } from '../kv/key.ts';
 import { get } from '../kv/txn.ts';
 import { type GroupKeys, indexByName, parseRecordName, toSingleKeyRange } from './group-keys.ts';
 
-export interface GroupSnapshot extends Group {
+/** What the instance's permissions let it see. */
+export interface Visibility {
+  /** The prefixes whose pauses the instance cannot see. */
+  readonly unpausable: readonly string[];
+  readonly readsFindings: boolean;
+}
+
+export interface GroupSnapshot extends Group, Visibility {
   readonly revision: number;
   /** The IDs of the halts that an operator has lifted. Undefined if the user lacks permission to read them. */
   readonly resumedHaltIds: readonly string[] | undefined;
   /** The prefixes that are known not to be paused. */
   readonly unpaused: readonly string[];
-  /** The prefixes whose pauses the instance cannot see. */
-  readonly unpausable: readonly string[];
+  /** How the instance is failing real requests, if it is. */
+  readonly blame: string | undefined;
+  /** The changes that an operator has resumed despite a finding. */
+  readonly acceptedChanges: readonly Change[];
   /** Whether an override matches this instance by name. */
   readonly isDrainedByName: boolean;
   /** This instance's own records, as currently stored. */
@@ -28,7 +40,7 @@ export interface GroupSnapshot extends Group {
   readonly isTurnStored: boolean;
   readonly turnLease: bigint | undefined;
   readonly unansweredCall: KeyValue | undefined;
-  /** The keys that operators write to control the instance. */
+  /** The keys with which operators and load balancers control the instance. */
   readonly controls: readonly KeyRange[];
 }
 
@@ -38,6 +50,14 @@ export interface Reader {
   readonly prefixes: readonly string[];
   /** The name under which to look for overrides. Undefined if the instance knows whether it is drained. */
   readonly overrideName: string | undefined;
+  /** Undefined if findings must not halt a rollout. */
+  readonly registration: Registration | undefined;
+}
+
+/** The name under which load balancers know an instance. */
+export interface Registration {
+  readonly service: string;
+  readonly id: string;
 }
 
 const COUNT_ONLY = { count_only: true } as const;
@@ -50,6 +70,10 @@ export class GroupReader {
   readonly #reader: Reader;
   /** The controls that the user lacks permission to read. An instance can take turns without them. */
   readonly #deniedKeys = new Set<string>();
+  /** The change during which they were denied. The next one checks the permissions again. */
+  #deniedRevision: number | undefined;
+  /** Whether the last read found no other member. Only then do the findings about whole routes matter. */
+  #isAlone = true;
 
   constructor(client: EtcdClient, keys: GroupKeys, reader: Reader) {
     this.#client = client;
@@ -60,7 +84,9 @@ export class GroupReader {
   /** `member` is the last segment of this instance's member key, if it has written one. */
   async read(member: string | undefined, change: Change | undefined, options: CallOptions): Promise<GroupSnapshot> {
     const keys = this.#keys;
-    const { id, prefixes, overrideName } = this.#reader;
+    const { id, prefixes, overrideName, registration } = this.#reader;
+    if (change !== undefined && change.revision !== this.#deniedRevision) this.#deniedKeys.clear();
+    this.#deniedRevision = change?.revision ?? this.#deniedRevision;
     const keyName = member ?? id;
     // A release's prefix can contain the prefix that the instance reads.
     const allPrefixes = [...new Set([...Object.keys(change?.releases ?? {}), ...prefixes.toReversed()])];
@@ -69,7 +95,8 @@ export class GroupReader {
       .map((prefix) => ({ prefix, ...toSingleKeyRange(formatPauseKey(prefix)) }));
     const resumeKey = toSingleKeyRange(formatResumeKey(keys.name.prefix));
     const overrides = overrideName === undefined ? undefined : keys.overrides(overrideName);
-    const controls = [resumeKey, ...pausable, ...(overrides ? [overrides] : [])].filter(
+    const findingRanges = registration === undefined ? [] : listFindingRanges(registration, this.#isAlone);
+    const controls = [resumeKey, ...pausable, ...(overrides ? [overrides] : []), ...findingRanges].filter(
       ({ key }) => !this.#deniedKeys.has(key),
     );
     const success = [
@@ -94,6 +121,10 @@ export class GroupReader {
     const byControl = new Map(controls.map((range, at) => [range, ranges.at(at - controls.length)!.kvs]));
     const resumption = byControl.get(resumeKey)?.map(({ value }) => parseResumption(decodeText(value)));
     const ownOverrides = indexByName((overrides && byControl.get(overrides)) ?? []);
+    const findings = findingRanges.flatMap((range) => byControl.get(range) ?? []).flatMap(toFinding);
+    const selectOwn = (waivers: readonly Waiver[] = []): Change[] =>
+      waivers.flatMap(({ group, change: waived }) => (group === keys.name.group ? waived : []));
+    this.#isAlone = members === ownMember;
     return {
       revision: response.header!.revision,
       prefix: keys.name.prefix,
@@ -114,7 +145,10 @@ export class GroupReader {
         (prefix) => !pausable.some((range) => range.prefix === prefix && byControl.has(range)),
       ),
       resumedHaltIds: resumption?.flatMap((each) => each.halts),
-      waivers: (resumption?.[0]?.waivers ?? []).flatMap((each) => (each.group === keys.name.group ? each.change : [])),
+      waivers: selectOwn(resumption?.[0]?.waivers),
+      acceptedChanges: selectOwn(resumption?.[0]?.accepted),
+      readsFindings: findingRanges.some((range) => byControl.has(range)),
+      blame: registration && findBlame(findings, registration.id, this.#isAlone),
       isDrainedByName: overrideName !== undefined && isDrainedByName(overrideName, ownOverrides),
       keyName,
       ticket: ticket[0] ?? priorityTicket[0],
@@ -132,6 +166,15 @@ export class GroupReader {
     if (readable.length === controls.length) throw error;
     for (const range of controls) if (!readable.includes(range)) this.#deniedKeys.add(range.key);
   }
+}
+
+function listFindingRanges({ service, id }: Registration, isAlone: boolean): KeyRange[] {
+  return [formatFindingPrefix(service, id), ...(isAlone ? [formatFindingPrefix(service)] : [])].map(prefixRange);
+}
+
+function toFinding({ key, value }: KeyValue): Finding[] {
+  const record = parseTrafficRecord(byteStringToUtf8(key), decodeText(value));
+  return record?.kind === 'finding' ? [record.finding] : [];
 }
 
 function toBaselineEntry(stored: KeyValue): [string, Baseline][] {

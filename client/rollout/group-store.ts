@@ -111,11 +111,11 @@ export class GroupStore {
    * `snapshot`.
    */
   async putHalt(
-    { id, instance, change, previous, reason, log, pause }: Halt,
+    { id, instance, change, previous, reason, log, pause, isFinding }: Halt,
     snapshot: GroupSnapshot,
     options: CallOptions,
   ): Promise<boolean> {
-    const halt = { id, instance, change, previous, reason, log, pause };
+    const halt = { id, instance, change, previous, reason, log, pause, isFinding };
     const writes = [put(this.#key('halts', change.track), encodeRecord(halt))];
     const stored = snapshot.baselines.get(change.track);
     // The halted values are the current ones. Compare by value, because a rewrite changes the stamps.

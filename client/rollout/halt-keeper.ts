@@ -171,9 +171,9 @@ export class HaltKeeper {
       change.local === (wanted.change ?? change).local &&
       (await this.#needsHalt(change, group, options))
     ) {
-      const { previous, reason } = failure;
+      const { previous, reason, isFinding } = failure;
       const { name: instance, logName: log } = this.#instance;
-      const halt = { id: randomUUID(), instance, change, previous: previous.change, reason, log };
+      const halt = { id: randomUUID(), instance, change, previous: previous.change, reason, log, isFinding };
       if (!(await this.#store.putHalt(halt, group, options))) return true;
     }
     if (this.#instance.getState().failure === failure) this.#instance.dispatch({ kind: 'halt-recorded' });

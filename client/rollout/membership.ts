@@ -14,6 +14,7 @@ import {
 import { SubscriberKey } from '../config/subscriber-key.ts';
 import type { EtcdClient } from '../kv/api.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
+import type { Visibility } from './group-reader.ts';
 import type { MemberStatus } from './member-status.ts';
 
 /** Markers let others count a member's condition without reading its record. */
@@ -67,7 +68,7 @@ export class Membership {
     return this.#memberKey.name;
   }
 
-  update(member: MemberStatus, unpausable: readonly string[]): void {
+  update(member: MemberStatus, { unpausable, readsFindings }: Visibility): void {
     const { releases, runningReleases, isUnhealthy, blockedTurn, stamps, halt, ...status } = member;
     for (const [prefix, key] of this.#keys) {
       const rollout = {
@@ -79,6 +80,7 @@ export class Membership {
         release: selectRelease(releases, prefix),
         runs: selectRelease(runningReleases, prefix),
         ...(unpausable.includes(prefix) && { ignoresPause: true }),
+        ...(readsFindings && { readsFindings }),
       };
       key.update({ runs: 0, labels: {}, node: '', rollout });
     }
@@ -95,8 +97,8 @@ export class Membership {
 
 /** Omits the changes, which describe the instance's other prefixes. */
 function summarizeHalt(halt: StoredHalt, prefix: string): HaltSummary {
-  const { instance, reason, revision, log, pause } = halt;
-  return { instance, reason, revision, log, pause, hasOtherCause: hasCauseOutside(halt, prefix) };
+  const { instance, reason, revision, log, pause, isFinding } = halt;
+  return { instance, reason, revision, log, pause, isFinding, hasOtherCause: hasCauseOutside(halt, prefix) };
 }
 
 const selectRelease = (releases: MemberStatus['releases'], prefix: string): number | undefined =>

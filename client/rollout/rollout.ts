@@ -33,7 +33,7 @@ import type { CoordinatedInstance } from './coordinated-instance.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { recordCrash } from './crash-record.ts';
 import { GroupKeys, toSingleKeyRange } from './group-keys.ts';
-import { GroupReader, type GroupSnapshot } from './group-reader.ts';
+import { GroupReader, type GroupSnapshot, type Registration, type Visibility } from './group-reader.ts';
 import { GroupStore } from './group-store.ts';
 import { HaltKeeper } from './halt-keeper.ts';
 import { type Blockage, toMemberStatus } from './member-status.ts';
@@ -66,6 +66,11 @@ export interface RolloutOptions {
   readonly logName?: string | undefined;
   /** Set if the application calls {@link Rollout.noteDrained}. Otherwise, overrides are matched by name. */
   readonly reportsDrains?: boolean | undefined;
+  /**
+   * Lets the load balancers' findings halt a rollout. The application must renew this registration in every restart, so
+   * that the requests that fail while it is down do not count against it.
+   */
+  readonly registration?: Registration | undefined;
   /**
    * For an application whose health is not always monitored: whether its last reported health is current. If not, it
    * must check, and then call {@link Rollout.noteHealth}.
@@ -106,7 +111,7 @@ export class Rollout<T> {
   #wakeController = new AbortController();
   #state: State<T> | undefined;
   #halts: readonly StoredHalt[] = [];
-  #unpausable: readonly string[] = [];
+  #visibility: Visibility = { unpausable: [], readsFindings: false };
   /** The latest offer, until its stamps are read. */
   #unstampedOffer: Offer<T> | undefined;
   #offeredMs = Number.NEGATIVE_INFINITY;
@@ -125,13 +130,14 @@ export class Rollout<T> {
   #closed: Promise<void> | undefined;
 
   constructor(client: EtcdClient, options: RolloutOptions) {
-    const { group, instance, prefixes, ranges = prefixes, policy, logName, reportsDrains } = options;
+    const { group, instance, prefixes, ranges = prefixes, policy, logName, reportsDrains, registration } = options;
     this.#client = client;
     this.#options = options;
     this.#ranges = ranges;
     this.#name = { prefix: prefixes.at(-1)!, group };
     const [keys, id] = [new GroupKeys(this.#name), randomUUID()];
-    this.#reader = new GroupReader(client, keys, { id, prefixes, overrideName: reportsDrains ? undefined : instance });
+    const overrideName = reportsDrains ? undefined : instance;
+    this.#reader = new GroupReader(client, keys, { id, prefixes, overrideName, registration });
     this.#store = new GroupStore(client, keys, id);
     this.#membership = new Membership(client, this.#name, prefixes, instance);
     const self: CoordinatedInstance = {
@@ -317,7 +323,7 @@ export class Rollout<T> {
     const group = await this.#reader.read(this.#membership.keyName, this.state.wanted.change, call);
     if (!this.#options.reportsDrains) this.#dispatch({ kind: 'drain', isDrained: group.isDrainedByName }, false);
     this.#awaitsHealth = false;
-    this.#unpausable = group.unpausable;
+    this.#visibility = { unpausable: group.unpausable, readsFindings: group.readsFindings };
     this.#recordHalts(group.halts);
     const wait = await this.#coordinator.reconcile(group, call);
     this.#busyPasses = wait === undefined && group.turnCount === this.#turnCount ? this.#busyPasses + 1 : 0;
@@ -448,7 +454,7 @@ export class Rollout<T> {
     const { policy, onChange } = this.#options;
     this.#membership.update(
       toMemberStatus(this.state, { halts: this.#halts }, policy, this.#blockage),
-      this.#unpausable,
+      this.#visibility,
     );
     onChange?.();
   }

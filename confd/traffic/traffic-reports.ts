@@ -10,7 +10,7 @@ import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RouteTable } from '../../model/routes/table.ts';
-import { formatTrafficKey, TRAFFIC_PREFIX } from '../../model/traffic/records.ts';
+import { formatFindingPrefix, formatTrafficKey, TRAFFIC_PREFIX } from '../../model/traffic/records.ts';
 import { buildVerdicts } from './route-verdicts.ts';
 import type { ServiceFinding } from './traffic-monitor.ts';
 
@@ -101,8 +101,8 @@ export class TrafficReports {
     const { node, identity } = this.#reporter;
     this.#findings.update(
       findings.slice(0, FINDINGS_MAX).map(({ service, ...finding }) => {
-        const name = digest([node, identity, finding.route, finding.instance]);
-        return [formatTrafficKey(service, 'finding', name), { node, ...finding }];
+        const key = formatFindingPrefix(service, finding.instance) + digest([node, identity, finding.route]);
+        return [key, { node, ...finding }];
       }),
     );
   }

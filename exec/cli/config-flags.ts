@@ -47,6 +47,7 @@ export interface ConfigFlags extends EnvironmentRules {
   minHealthy?: number;
   healthyDeadline?: number;
   rolloutGroup?: string;
+  ignoreFailingRequests?: boolean;
 }
 
 /** `defaults` describes the default instance name and rollout group. */
@@ -125,6 +126,14 @@ export function addConfigFlags(command: Command, defaults: { instance: string; g
     .hook('preAction', requireConfig);
 }
 
+/** Only for a command that registers itself. */
+export function ignoreFailingRequestsOption(): Option {
+  return new Option(
+    '--ignore-failing-requests',
+    'do not halt a rollout when a load balancer finds that this instance fails real requests after its restart',
+  ).helpGroup(ROLLOUT_HELP_GROUP);
+}
+
 export function killAfterOption(): Option {
   return new Option(
     '--kill-after <time>',
@@ -184,6 +193,7 @@ export async function openUpdater(
     group: flags.rolloutGroup ?? service,
     policy: { ...policy, healthCheck },
     reportsDrains: service !== undefined,
+    registration: service === undefined || flags.ignoreFailingRequests ? undefined : { service, id: defaultInstance },
     logName,
     log,
   });

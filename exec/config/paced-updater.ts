@@ -18,7 +18,7 @@ import type { CommandConfig } from './command-config.ts';
 import { type UpdateAction, Updater } from './updater.ts';
 
 export interface PacingOptions
-  extends Pick<RolloutOptions, 'instance' | 'policy' | 'log' | 'logName' | 'reportsDrains'> {
+  extends Pick<RolloutOptions, 'instance' | 'policy' | 'log' | 'logName' | 'reportsDrains' | 'registration'> {
   /** Default: the last prefix. */
   readonly group: string | undefined;
 }

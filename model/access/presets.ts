@@ -82,7 +82,12 @@ export const RULES: readonly Rule[] = [
   { prefixes: [NODES_PREFIX, DRAINS_PREFIX, NAME_KEY], read: ['viewer'] },
   // The records are encrypted, so a viewer learns only the names and the validity of the certificates.
   { prefixes: [CERTIFICATES_PREFIX], read: ['viewer'], readwrite: ['load-balancer'] },
-  { prefixes: [TRAFFIC_PREFIX], scopedBy: 'service', read: ['publisher', 'viewer'], readwrite: ['load-balancer'] },
+  {
+    prefixes: [TRAFFIC_PREFIX],
+    scopedBy: 'service',
+    read: ['agent', 'publisher', 'viewer'],
+    readwrite: ['load-balancer'],
+  },
   { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
   { prefixes: [''], read: ['backup'] },
 ];

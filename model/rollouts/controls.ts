@@ -25,7 +25,7 @@ export function parsePause(prefix: string, text: string): Pause {
 
 export const isPause = (value: unknown): value is Pause => isObject(value) && [value.prefix, value.by].every(isString);
 
-/** Lets one group roll out one change regardless of how many instances are serving. */
+/** Exempts one change in one group from a rule. */
 export interface Waiver {
   readonly group: string;
   readonly change: Change;
@@ -34,18 +34,23 @@ export interface Waiver {
 export interface Resumption {
   /** The IDs of the halts that an operator has lifted. */
   readonly halts: readonly string[];
+  /** These changes roll out regardless of how many instances are serving. */
   readonly waivers: readonly Waiver[];
+  /** These changes roll out regardless of the load balancers' findings. */
+  readonly accepted: readonly Waiver[];
 }
 
 export const formatResumeKey = (prefix: string): string => `${RELEASES_PREFIX}${prefix}resume`;
 
-export const formatResumption = ({ halts, waivers }: Resumption): string =>
-  JSON.stringify({ halts, ...(waivers.length > 0 && { waivers }) });
+export const formatResumption = ({ halts, waivers, accepted }: Resumption): string =>
+  JSON.stringify({ halts, ...(waivers.length > 0 && { waivers }), ...(accepted.length > 0 && { accepted }) });
 
 export function parseResumption(text: string): Resumption {
-  const { halts, waivers } = parseObjectOrEmpty(text);
-  return { halts: isStringList(halts) ? halts : [], waivers: Array.isArray(waivers) ? waivers.filter(isWaiver) : [] };
+  const { halts, waivers, accepted } = parseObjectOrEmpty(text);
+  return { halts: isStringList(halts) ? halts : [], waivers: toWaivers(waivers), accepted: toWaivers(accepted) };
 }
+
+const toWaivers = (value: unknown): Waiver[] => (Array.isArray(value) ? value.filter(isWaiver) : []);
 
 const isWaiver = (value: unknown): value is Waiver =>
   isObject(value) && isString(value.group) && isChange(value.change);

@@ -4,7 +4,7 @@
  *
  *     starting --stable--> running --turn--> restarting --stable--> probation --turn--> restarting ...
  *                             |                  | exit, unhealthy,     | exit
- *                             | cure             | deadline             |
+ *                             | cure             | deadline, finding    |
  *                             v                  v                      |
  *                           curing           recovering <---------------+
  *
@@ -21,8 +21,10 @@
  * 5. An instance that was unhealthy before the change never halts the rollout.
  *    It returns to its previous values if an untested change does not cure it, and ends on the new ones if neither do.
  * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
+ * 7. Only a turn's first finding is judged. It halts the rollout only if it began after the instance was healthy with
+ *    the new values, and never if the turn leads back to earlier ones.
  */
-import type { Change } from './change.ts';
+import { type Change, isCanaryTrack } from './change.ts';
 import { guardsAvailability, PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
 
 /** The values that an application runs with. */
@@ -40,6 +42,8 @@ interface TurnDetails<V> {
   readonly isUndo: boolean;
   /** Set for an undo, once another instance is known to be healthy with its values. */
   readonly isQuick?: boolean;
+  /** Whether a load balancer's finding about the instance would count against the new values. */
+  readonly heedsFindings: boolean;
 }
 
 export type Phase<V> =
@@ -63,6 +67,8 @@ export interface Failure<V> {
   readonly halt: 'pending' | 'recorded' | 'none';
   /** Set if the values have merely failed to cure the instance, which may have another cause. */
   readonly isInconclusive?: boolean;
+  /** Set if a load balancer has found the instance failing real requests. */
+  readonly isFinding?: boolean;
 }
 
 export type Health =
@@ -113,9 +119,10 @@ export type InstanceEvent<V> =
   | { readonly kind: 'offer'; readonly values: V }
   /**
    * `turn`, `cure` and `bypass` move to `wanted`: with a turn, because the instance is unhealthy, or because it cannot
-   * coordinate, respectively. With `isHalted`, the first two move to `fallback` instead.
+   * coordinate, respectively. With `isHalted`, the first two move to `fallback` instead. `hasFinding` is set if
+   * the instance is already failing real requests.
    */
-  | { readonly kind: 'turn'; readonly isAlone: boolean; readonly isHalted: boolean }
+  | { readonly kind: 'turn'; readonly isAlone: boolean; readonly isHalted: boolean; readonly hasFinding?: boolean }
   | { readonly kind: 'cure'; readonly isHalted: boolean }
   | { readonly kind: 'bypass' }
   | { readonly kind: 'fallback'; readonly values: V }
@@ -128,6 +135,10 @@ export type InstanceEvent<V> =
   /** Follows a transition to unhealthy, once it is known whether the rollout is still in progress. */
   | ({ readonly kind: 'degraded' } & Pick<Exit, 'isRollingOut'>)
   | ({ readonly kind: 'exited' } & Exit)
+  /** A load balancer has found the instance failing real requests. */
+  | ({ readonly kind: 'blamed' } & Pick<Exit, 'reason' | 'isRollingOut'>)
+  /** The same, but the finding is known to say nothing about the new values, or an operator has accepted them. */
+  | { readonly kind: 'excused' }
   | { readonly kind: 'tick' }
   | { readonly kind: 'halt-recorded' }
   /** The halt was resumed, or a newer change has replaced it. */
@@ -139,6 +150,8 @@ export type InstanceEvent<V> =
 const REVERTED_SUFFIX = 'and returned to its previous values';
 
 const nameCheck = ({ healthCheck }: RolloutPolicy): string => (healthCheck === undefined ? '' : ` (${healthCheck})`);
+
+const isCanary = ({ change }: Values): boolean => isCanaryTrack(change?.track ?? '');
 
 export function createInstance<V extends Values>(wanted: V, target: V, nowMs: number): InstanceState<V> {
   return {
@@ -173,7 +186,10 @@ export function transition<V extends Values>(
       const values = selectNextValues(state, event);
       const isUndo = 'isUndo' in phase && !phase.isUndo && phase.previous.id === values.id;
       const previous = findPreviousValues(state);
-      return moveToTarget(state, values, { kind: 'restarting', previous, isAlone: event.isAlone, isUndo });
+      const isAbort = isCanary(state.target) && !isCanary(values);
+      const heedsFindings = !event.hasFinding && !isUndo && !isAbort && !event.isHalted && previous.id !== values.id;
+      const { isAlone } = event;
+      return moveToTarget(state, values, { kind: 'restarting', previous, isAlone, isUndo, heedsFindings });
     }
     case 'confirmed':
       if (phase.kind === 'curing') return { ...state, phase: { ...phase, isFinal: true } };
@@ -203,13 +219,14 @@ export function transition<V extends Values>(
         health: { kind: 'unhealthy' },
         trouble: state.trouble ?? { sinceMs: nowMs, healthyMs: event.healthyMs ?? nowMs },
       };
-    case 'degraded': {
-      if (phase.kind !== 'probation' || failure !== undefined || !isCausedByChange(state, event, nowMs)) return state;
-      if (phase.previous.id === state.target.id || state.wanted.id !== state.target.id) return state;
-      // A shared dependency may be the cause, so the instance keeps the new values.
-      const reason = `became unhealthy after its restart${nameCheck(policy)}`;
-      return { ...state, failure: { values: state.target, previous: phase.previous, reason, halt: 'pending' } };
-    }
+    case 'degraded':
+      return isCausedByChange(state, event, nowMs)
+        ? failOnProbation(state, { reason: `became unhealthy after its restart${nameCheck(policy)}` })
+        : state;
+    case 'blamed':
+      return attributeFinding(state, event, nowMs);
+    case 'excused':
+      return ignoreFindings(state);
     case 'exited':
       return state.startedMs === undefined
         ? state
@@ -296,12 +313,48 @@ function findPreviousValues<V extends Values>({ phase, target }: InstanceState<V
   return phase.kind === 'restarting' || phase.kind === 'curing' ? phase.previous : target;
 }
 
-function fail<V extends Values>(state: InstanceState<V>, previous: V, cause: string): InstanceState<V> {
+function fail<V extends Values>(
+  state: InstanceState<V>,
+  previous: V,
+  cause: string,
+  details?: Pick<Failure<V>, 'isFinding'>,
+): InstanceState<V> {
   const { target: values } = state;
   // The instance was already reverting to these values, so it has nothing else to try.
   if (previous.id === values.id) return giveUp(state);
-  const failure: Failure<V> = { values, previous, reason: `${cause} ${REVERTED_SUFFIX}`, halt: 'pending' };
+  const failure: Failure<V> = { values, previous, reason: `${cause} ${REVERTED_SUFFIX}`, halt: 'pending', ...details };
   return { ...moveToTarget(state, previous, { kind: 'recovering' }), failure };
+}
+
+/** The instance keeps the new values, because it has no turn in which to restart, and a shared dependency may be the cause. */
+function failOnProbation<V extends Values>(
+  state: InstanceState<V>,
+  details: Pick<Failure<V>, 'reason' | 'isFinding'>,
+): InstanceState<V> {
+  const { phase, failure, target, wanted } = state;
+  if (phase.kind !== 'probation' || failure !== undefined) return state;
+  if (phase.previous.id === target.id || wanted.id !== target.id) return state;
+  return { ...state, failure: { values: target, previous: phase.previous, halt: 'pending', ...details } };
+}
+
+function ignoreFindings<V>(state: InstanceState<V>): InstanceState<V> {
+  const { phase } = state;
+  return 'heedsFindings' in phase ? { ...state, phase: { ...phase, heedsFindings: false } } : state;
+}
+
+/** A canary is under test for as long as it runs. */
+function attributeFinding<V extends Values>(
+  state: InstanceState<V>,
+  { reason, isRollingOut }: Pick<Exit, 'reason' | 'isRollingOut'>,
+  nowMs: number,
+): InstanceState<V> {
+  const { phase, target } = state;
+  if (!('heedsFindings' in phase) || !phase.heedsFindings) return state;
+  if (phase.kind === 'restarting') return fail(state, phase.previous, reason, { isFinding: true });
+  const judged = ignoreFindings(state);
+  return isCausedByChange(state, { isRollingOut: isRollingOut || isCanary(target) }, nowMs)
+    ? failOnProbation(judged, { reason: `${reason} after its restart`, isFinding: true })
+    : judged;
 }
 
 function revertCure<V extends Values>(

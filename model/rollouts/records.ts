@@ -86,9 +86,11 @@ export interface Halt extends Turn {
   readonly log?: string | undefined;
   /** Set if `instance` has not failed, but was the first that a pause held back. */
   readonly pause?: Pause | undefined;
+  /** Set if a load balancer has found `instance` failing real requests. */
+  readonly isFinding?: boolean | undefined;
 }
 
-export interface Crash extends Omit<Halt, 'previous' | 'pause'> {
+export interface Crash extends Omit<Halt, 'previous' | 'pause' | 'isFinding'> {
   /** Whether the instance had already crashed with this change. */
   readonly isRepeat: boolean;
   /** Unix time, by the instance's clock. */
@@ -121,7 +123,7 @@ export interface Shortage {
 
 export const UNAVAILABLE_LISTED_MAX = 10;
 
-export interface HaltSummary extends Pick<Halt, 'instance' | 'reason' | 'log' | 'pause'> {
+export interface HaltSummary extends Pick<Halt, 'instance' | 'reason' | 'log' | 'pause' | 'isFinding'> {
   /** The revision of the halt record. */
   readonly revision: number;
   /** In a member's record: whether something other than the record's prefix has changed too. */
@@ -149,6 +151,8 @@ export interface Member extends GroupName {
   readonly shortage?: Shortage | undefined;
   /** Set if the instance cannot see a pause of this prefix, usually for lack of permission. */
   readonly ignoresPause?: boolean | undefined;
+  /** Set if the instance reads the load balancers' findings about it, so that they can halt a rollout. */
+  readonly readsFindings?: boolean | undefined;
 }
 
 export const ABANDONED_REASON = 'disappeared during its restart';
@@ -173,9 +177,15 @@ export function parseTurn(text: string): Turn | undefined {
 }
 
 export function parseHalt(text: string): Halt | undefined {
-  const [turn, { reason, log, pause }] = [parseTurn(text), parseFields(text)];
+  const [turn, { reason, log, pause, isFinding }] = [parseTurn(text), parseFields(text)];
   if (turn === undefined || !isString(reason)) return undefined;
-  return { ...turn, reason, ...(isString(log) && { log }), ...(isPause(pause) && { pause }) };
+  return {
+    ...turn,
+    reason,
+    ...(isString(log) && { log }),
+    ...(isPause(pause) && { pause }),
+    ...(isFinding === true && { isFinding }),
+  };
 }
 
 export function parseCrash(text: string): Crash | undefined {

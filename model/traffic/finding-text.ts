@@ -13,13 +13,24 @@ function formatShare(tally: Tally): string {
   return `${percent >= 10 || percent === 0 ? Math.round(percent) : percent.toFixed(1)}%`;
 }
 
+const formatCounts = ({ failures, requests }: Tally, cause: FailureKind): string =>
+  `${failures} of ${requests}, mostly ${Object.hasOwn(CAUSES, cause) ? CAUSES[cause] : 'other failures'}`;
+
 /** The counts are those from when the finding began. */
 export function describeFinding({ instance, endpoints, cause, evidence }: Omit<Finding, 'node'>): string {
   const subject = instance === undefined ? endpoints.join(', ') : `${instance} at ${endpoints.join()}`;
   if (evidence === undefined)
     return `the proxy cannot connect to ${instance === undefined ? `any instance (${subject})` : subject}`;
   const { own, others } = evidence;
-  const counts = `${own.failures} of ${own.requests}, mostly ${Object.hasOwn(CAUSES, cause) ? CAUSES[cause] : cause}`;
+  const counts = formatCounts(own, cause);
   if (instance === undefined) return `${formatShare(own)} of the requests failed (${counts})`;
   return `${subject} failed ${formatShare(own)} of its requests (${counts}), while the other instances failed ${formatShare(others)}`;
+}
+
+/** A phrase that follows the instance name. Other teams may read it, so it names neither the route nor an address. */
+export function describeOwnFailures({ node, instance, cause, evidence }: Finding): string {
+  if (evidence === undefined) return `was unreachable from the load balancer ${node}`;
+  const { own, others } = evidence;
+  const comparison = instance === undefined ? '' : `; the other instances failed ${formatShare(others)}`;
+  return `failed ${formatShare(own)} of its requests (${formatCounts(own, cause)}${comparison})`;
 }

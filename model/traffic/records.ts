@@ -58,6 +58,10 @@ export type TrafficRecord = { readonly service: string } & (
 export const formatTrafficKey = (service: string, kind: TrafficRecord['kind'], name: string): string =>
   `${TRAFFIC_PREFIX}${service}/${kind}/${name}`;
 
+/** The start of the keys of one instance's findings, so that it can watch only its own. Without `instance`, those of routes. */
+export const formatFindingPrefix = (service: string, instance = ''): string =>
+  formatTrafficKey(service, 'finding', `${encodeURIComponent(instance)},`);
+
 /** Returns undefined for another key or an invalid value. Accepts the causes and states of a later version. */
 export function parseTrafficRecord(key: string, text: string): TrafficRecord | undefined {
   const [, service, kind] = /^([^/]+)\/(\w+)\/[^/]+$/.exec(key.slice(TRAFFIC_PREFIX.length)) ?? [];

@@ -13,6 +13,7 @@ import { addCheckFlags, type CheckFlags, describeHealthCheck, parseCheckFlags } 
 import {
   addConfigFlags,
   type ConfigFlags,
+  ignoreFailingRequestsOption,
   killAfterOption,
   openUpdater,
   signalScopeOption,
@@ -48,6 +49,7 @@ export interface ExecFlags extends ServiceFlags, StoreFlags, FallbackFlags, Conf
 
 export function addExecFlags(command: Command): Command {
   addConfigFlags(command, { instance: 'the service ID', group: 'the service name' })
+    .addOption(ignoreFailingRequestsOption())
     .optionsGroup('Command:')
     .option('--name <name>', "service name (default: the command's file name)", parseKeyPart)
     .option('--id <id>', 'service ID (default: <hostname>:<name>:<port>)', parseKeyPart)

@@ -24,6 +24,7 @@ import {
   toJson,
   type WaitResult,
 } from './wait-output.ts';
+import { describeWatchers, readWatchers } from './watchers.ts';
 
 const POLL_MIN_MS = 500;
 const POLL_MAX_MS = 10_000;
@@ -65,7 +66,10 @@ export async function waitForRollout(
   const failure = explainFailure(result);
   warnLost(context, result.lost);
   warnOlderMembers(context, listGroups(result.awaited));
-  if (context.globals.format === 'json') context.print(JSON.stringify(toJson(result, elapsedMs)));
+  const watchers = failure === undefined ? await readWatchers(context, result.awaited) : [];
+  for (const each of watchers) context.warn(describeWatchers(each));
+  if (context.globals.format === 'json')
+    context.print(JSON.stringify({ ...toJson(result, elapsedMs), ...(watchers.length > 0 && { watchers }) }));
   else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
   if (failure !== undefined) throw new CommandError(failure);
 }

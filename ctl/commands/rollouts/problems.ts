@@ -17,6 +17,7 @@ export interface Explanation {
 }
 
 const LABEL_WIDTH = 14;
+const ACCEPTANCE_NOTE = '(failing requests then no longer halt this change)';
 
 /** Only the first value gets the label. */
 export const formatDetail = (label: string, values: readonly string[]): string[] =>
@@ -47,7 +48,7 @@ export function explainHalt(group: GroupProgress, halt: ReportedHalt, state?: Re
       ...(isForeign
         ? formatDetail('For details', [formatConfigCommand('status', group.prefix)])
         : formatDetail('To undo', suggestUndo(state, causes))),
-      ...formatDetail('To continue', [suggestResume(group, halt)]),
+      ...formatDetail('To continue', [suggestResume(group, halt), ...(halt.isFinding ? [ACCEPTANCE_NOTE] : [])]),
     ],
   };
 }

@@ -1,7 +1,7 @@
 // Usage: node program.cjs DIRECTORY NAME PORT START_MS
 // Serves its pool setting, read from $POOL or from a file. If faults/POOL exists, the process crashes or hangs at
-// startup instead.
-const { appendFileSync, existsSync, readFileSync } = require('node:fs');
+// startup instead, or fails every fifth request other than those for /pool.
+const { appendFileSync, existsSync, readFileSync, writeFileSync } = require('node:fs');
 const { createServer } = require('node:http');
 
 const [directory, name, port, startMs] = process.argv.slice(2);
@@ -10,8 +10,11 @@ const faultFile = `${directory}/faults/${pool}`;
 const fault = existsSync(faultFile) ? readFileSync(faultFile, 'utf8') : undefined;
 const record = (event) => appendFileSync(`${directory}/events`, `${name} ${event}\n`);
 
+let requestCount = 0;
 const server = createServer((request, response) => {
-  if (request.url === '/pool') response.end(pool);
+  if (request.url === '/pool') return response.end(pool);
+  if (fault === 'failing' && ++requestCount === 1) writeFileSync(`${directory}/first-request`, `${Date.now()}`);
+  if (fault === 'failing' && requestCount % 5 === 0) response.writeHead(500).end();
   else setTimeout(() => response.end('ok'), 20);
 });
 process.on('SIGTERM', () => server.close(() => process.exit()));

@@ -1,0 +1,56 @@
+/** Passes the load balancers' findings about an instance to its state machine, along with what only the store knows. */
+import { utf8ToByteString } from '../../core/util/bytes.ts';
+import { formatReleaseKey } from '../../model/releases/key-layout.ts';
+import { parseRelease, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
+import { type Change, isSameChange } from '../../model/rollouts/change.ts';
+import { readIfPermitted, type Store } from '../../model/store.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import { ClientStore } from '../kv/model-store.ts';
+import type { CoordinatedInstance } from './coordinated-instance.ts';
+import type { GroupSnapshot } from './group-reader.ts';
+import type { GroupStore } from './group-store.ts';
+
+export class FindingJudge {
+  readonly #client: EtcdClient;
+  readonly #store: GroupStore;
+  readonly #instance: CoordinatedInstance;
+
+  constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
+    this.#client = client;
+    this.#store = store;
+    this.#instance = instance;
+  }
+
+  /** Resolves with false if there is nothing to do. */
+  async reconcile({ blame, acceptedChanges }: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const { phase, target, health } = this.#instance.getState();
+    if (blame === undefined || !('heedsFindings' in phase) || !phase.heedsFindings) return false;
+    const { change } = target;
+    const isExcused =
+      change === undefined ||
+      health.kind === 'unknown' ||
+      acceptedChanges.some((accepted) => isSameChange(accepted, change)) ||
+      (await isRollback(new ClientStore(this.#client, options), phase.previous.change, change));
+    const isRollingOut = !isExcused && (await this.#store.isRollingOut(change, options));
+    // Another turn cannot begin during a pass, so the verdict still belongs to this one, unless that has failed.
+    this.#instance.dispatch(isExcused ? { kind: 'excused' } : { kind: 'blamed', reason: blame, isRollingOut });
+    return true;
+  }
+}
+
+/** Whether a release that is new in `to` republishes one that was once stable. */
+async function isRollback(store: Store, from: Change | undefined, to: Change): Promise<boolean> {
+  for (const [prefix, number] of Object.entries(to.releases)) {
+    const record = number === from?.releases[prefix] ? undefined : await readRelease(store, prefix, number);
+    if (record?.again === undefined || !wasEverStable(record)) continue;
+    const source = await readRelease(store, prefix, record.again);
+    if (source === undefined || wasEverStable(source)) return true;
+  }
+  return false;
+}
+
+async function readRelease(store: Store, prefix: string, number: number): Promise<ReleaseRecord | undefined> {
+  const key = formatReleaseKey(utf8ToByteString(prefix), number);
+  const [entry] = (await readIfPermitted(store, store.get([key])))?.entries ?? [];
+  return entry && parseRelease(entry.value);
+}

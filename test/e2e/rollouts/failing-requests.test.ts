@@ -1,0 +1,99 @@
+/**
+ * A release that passes its health check but fails a fifth of its requests stops at one instance, behind each real proxy.
+ * Only the soak tier uses default flags and checks the time, and it reports the failed requests.
+ */
+import { afterAll, describe, expect, it, type TestContext } from 'vitest';
+import { sendRequest, startTraffic } from '../../../bench/outages/traffic.ts';
+import { formatTable } from '../../../bench/report/tables.ts';
+import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { byTier, TIER } from '../../support/tier.ts';
+import { Balancer } from '../routes/balancer.ts';
+import { type Build, selectBuilds } from '../routes/builds.ts';
+import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
+
+const REQUESTS_PER_SECOND = byTier({ ci: 50, soak: 200 });
+const SITE = 'web.test';
+const HALT_MS_MAX = 15_000;
+
+interface Rig {
+  readonly store: RunningRoster;
+  readonly fleet: Fleet;
+  readonly context: TestContext;
+}
+
+/** Resolves with the port of a running load balancer. */
+type Setup = (rig: Rig, name: string) => Promise<number>;
+
+const generated =
+  ({ proxy, program }: Build): Setup =>
+  async ({ store, context }, name) => {
+    if (program === undefined) context.skip();
+    const balancer = new Balancer(proxy, program, name);
+    context.onTestFinished(() => balancer.close());
+    await balancer.open(store);
+    await balancer.start();
+    return balancer.httpPort;
+  };
+
+const BUILDS = selectBuilds(['haproxy', 'nginx', 'caddy-newest']).filter(([name]) => name !== 'caddy');
+const SETUPS = BUILDS.map(([name, build]): [string, Setup] => [name, generated(build)]);
+
+const PAIR = { size: 2, balancers: 1, isCanary: false };
+const TEN = { ...PAIR, size: 10 };
+const SCENARIOS = byTier<Record<string, typeof PAIR>>({
+  ci: { 'two instances': PAIR },
+  soak: {
+    'ten instances': TEN,
+    'two instances': PAIR,
+    'two load balancers': { ...TEN, balancers: 2 },
+    'a canary': { ...TEN, isCanary: true },
+  },
+});
+
+const rows: string[][] = [];
+afterAll(() => {
+  if (TIER === 'soak')
+    console.log(formatTable(['Proxy', 'Scenario', 'Seconds', 'Requests', 'Failed'], rows, [2, 3, 4]));
+});
+
+describe.for(SETUPS)('%s', { ...CONCURRENT_TEST_OPTIONS, concurrent: TIER === 'ci' }, ([name, setup]) => {
+  it.for(Object.entries(SCENARIOS))(
+    'halts a release with %s',
+    async ([scenario, { size, balancers, isCanary }], context) => {
+      const store = await startRoster();
+      const fleet = await Fleet.start(context, Promise.resolve(store));
+      await fleet.publishOk('good');
+      fleet.setFault('bad', 'failing');
+      // On a loaded machine, the turn must outlast a late finding.
+      const minHealthy = byTier({ ci: '25s', soak: null });
+      await fleet.add('registrator exec', size, { minHealthy, flags: ['--route', SITE, '--check-http', '/pool'] });
+      await fleet.waitUntilServing('good');
+      const names = Array.from({ length: balancers }, (_, at) => `lb${at + 1}`);
+      const ports = await Promise.all(names.map((each) => setup({ store, fleet, context }, each)));
+      await Promise.all([fleet.waitUntilSettled(), fleet.waitForReports()]);
+      for (const port of ports)
+        await waitUntil(async () => expect((await sendRequest('127.0.0.1', port, SITE)).ok).toBe(true));
+      const stops = ports.map((port) =>
+        startTraffic('127.0.0.1', port, { site: SITE, perSecond: REQUESTS_PER_SECOND / balancers }),
+      );
+      const stopTraffic = async () => (await Promise.all(stops.map((stop) => stop()))).flat();
+      context.onTestFinished(async () => void (await stopTraffic()));
+
+      const { code, stderr } = await fleet.publish('bad', isCanary ? '--canary 1 --promote-after 1m' : '--wait');
+      const haltedMs = Date.now();
+      expect([code, stderr]).toEqual([
+        1,
+        expect.stringMatching(/web-\d+ .*failed \d+% of its requests.* previous values/s),
+      ]);
+      await fleet.waitUntilServing('good');
+      const outcomes = await stopTraffic();
+      expect(fleet.listInstancesByEvent('bad')).toHaveLength(1);
+      if (isCanary) expect(await fleet.ctlOk(`history ${PREFIX}`)).toContain('aborted');
+
+      const elapsedMs = haltedMs - Number(fleet.read('first-request'));
+      const failed = outcomes.filter(({ ok }) => !ok).length;
+      rows.push([name, scenario, (elapsedMs / 1_000).toFixed(1), `${outcomes.length}`, `${failed}`]);
+      if (TIER === 'soak') expect(elapsedMs).toBeLessThan(HALT_MS_MAX);
+    },
+  );
+});

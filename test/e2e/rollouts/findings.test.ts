@@ -1,0 +1,116 @@
+/** Tests which findings halt a rollout of real processes. The tests write the findings, as a load balancer would. */
+import { describe, expect, it, type TestContext } from 'vitest';
+import { type Finding, formatFindingPrefix, formatTrafficKey, TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
+import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, type InstanceOptions, PREFIX, waitUntil } from './fleet.ts';
+
+const EVIDENCE = { own: { requests: 100, failures: 20 }, others: { requests: 900, failures: 0 } };
+
+async function start(context: TestContext, size: number, options: InstanceOptions = {}): Promise<Fleet> {
+  const fleet = await Fleet.start(context);
+  await fleet.publishOk('10');
+  await fleet.add('registrator exec', size, options);
+  await fleet.waitUntilSettled();
+  await fleet.waitForReports();
+  return fleet;
+}
+
+const formatId = ({ name, port }: Instance): string => `${name}:web:${port}`;
+
+async function report(fleet: Fleet, instance: string | undefined, fields: Partial<Finding> = {}): Promise<void> {
+  const finding = { node: 'lb1', route: 'web.test', endpoints: ['a:1'], cause: 'status', sinceMs: 1 };
+  const value = JSON.stringify({ ...finding, instance, evidence: EVIDENCE, ...fields });
+  await fleet.ctlOk(`put ${formatFindingPrefix('web', instance)}1 ${value}`);
+}
+
+const clear = (fleet: Fleet) => fleet.ctlOk(`del --prefix ${formatTrafficKey('web', 'finding', '')}`);
+
+/** Each instance has read the findings by the time that it has applied a later change. */
+async function expectNoHalt(fleet: Fleet, instances = fleet.instances): Promise<void> {
+  await fleet.ctlOk(`config publish ${PREFIX} marker=1 -m Test --wait`);
+  for (const { process } of instances) expect(process.stderr).not.toMatch(/this instance failed \d+% of its requests/);
+}
+
+describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
+  it('halts a change until an operator accepts it', async (context) => {
+    const fleet = await start(context, 2);
+    const [first, second] = fleet.instances as [Instance, Instance];
+    const counted = JSON.stringify({ node: 'lb1', routes: [], isCounted: true });
+    expect((await fleet.publish('15', '--wait')).stderr).toContain('No load balancer is watching the requests to web.');
+    await fleet.ctlOk(`put ${formatTrafficKey('web', 'routes', '1')} ${counted}`);
+    expect((await fleet.publish('20', '--wait')).stderr).toContain('lb1 is watching the requests to web.\n');
+
+    await report(fleet, formatId(first));
+    await fleet.waitForStatus(
+      'web-1 failed 20% of its requests (20 of 100, mostly 5xx responses; the other instances failed 0%) after its restart.',
+      'failing requests then no longer halt this change',
+    );
+    await fleet.ctlOk(`config resume ${PREFIX} --wait`);
+    await report(fleet, formatId(second));
+    await expectNoHalt(fleet, [second]);
+  });
+
+  it('halts nothing if it is older than the restart, on a sticky route or about a whole route', async (context) => {
+    const fleet = await start(context, 2);
+    const [first, second] = fleet.instances as [Instance, Instance];
+    await report(fleet, formatId(first));
+    await fleet.ctlOk(`config publish ${PREFIX} pool=20 -m Test --wait`);
+    await clear(fleet);
+    await report(fleet, formatId(first));
+    await report(fleet, formatId(second), { isSticky: true });
+    await report(fleet, undefined);
+    await expectNoHalt(fleet);
+  });
+
+  it('halts nothing after a rollback that skips a release', async (context) => {
+    const fleet = await start(context, 1);
+    for (const pool of ['20', '30']) await fleet.ctlOk(`config publish ${PREFIX} pool=${pool} -m Test --wait`);
+    await fleet.ctlOk(`config rollback ${PREFIX} --to 1 --wait`);
+    await report(fleet, undefined);
+    await expectNoHalt(fleet);
+
+    await clear(fleet);
+    await fleet.ctlOk(`config publish ${PREFIX} pool=40 -m Test --wait`);
+    await report(fleet, undefined);
+    await fleet.waitForStatus('web-1 failed 20% of its requests (20 of 100, mostly 5xx responses) after its restart.');
+  });
+
+  it('halts nothing with --ignore-failing-requests, and --wait says so', async (context) => {
+    const fleet = await start(context, 1, { flags: ['--ignore-failing-requests'] });
+    await fleet.ctlOk(`put ${formatTrafficKey('web', 'routes', '1')} {"node":"lb1","routes":[],"isCounted":true}`);
+    const { stdout, stderr } = await fleet.publish('20', '--wait -w json');
+    expect(stderr).toContain('lb1 is watching the requests to web, but failures of web-1 halt nothing.');
+    expect(JSON.parse(stdout.trim().split('\n').at(-1)!).watchers).toEqual([
+      { service: 'web', loadBalancers: ['lb1'], exempt: ['web-1'] },
+    ]);
+    await report(fleet, formatId(fleet.instances[0]!));
+    await expectNoHalt(fleet);
+  });
+
+  it('needs a permission, which takes effect with the next change', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    for (const line of [
+      'user add root:pw',
+      'user grant-role root root',
+      `user add web:pw --preset application --prefix ${PREFIX}`,
+      'user add web --preset agent --service web',
+      `role revoke-permission roster:agent:web --prefix ${TRAFFIC_PREFIX}web/`,
+      'auth enable',
+    ])
+      await fleet.ctlOk(line);
+    fleet.user = 'root';
+    await fleet.add('registrator exec', 1, { user: 'web' });
+    await fleet.waitUntilSettled();
+    await fleet.waitForReports();
+    await fleet.ctlOk(`put ${formatTrafficKey('web', 'routes', '1')} {"node":"lb1","routes":[],"isCounted":true}`);
+    expect(await fleet.publish('20', '--wait')).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('halt nothing'),
+    });
+
+    await fleet.ctlOk('user add web --preset agent --service web');
+    expect((await fleet.publish('30', '--wait')).stderr).toContain('lb1 is watching the requests to web.\n');
+    await report(fleet, formatId(fleet.instances[0]!));
+    await waitUntil(async () => expect(await fleet.status()).toContain('web-1 failed 20% of its requests'));
+  });
+});

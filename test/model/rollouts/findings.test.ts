@@ -1,0 +1,93 @@
+import { describe, expect, it } from 'vitest';
+import { formatTrack } from '../../../model/rollouts/change.ts';
+import { findBlame } from '../../../model/rollouts/findings.ts';
+import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
+import { DEFAULT_POLICY, PROBATION_MS } from '../../../model/rollouts/policy.ts';
+import { type Finding, formatFindingPrefix } from '../../../model/traffic/records.ts';
+
+const { minHealthyMs } = DEFAULT_POLICY;
+const START = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
+const BLAMED = { kind: 'blamed', reason: 'failed requests', isRollingOut: false } as const;
+
+const createValues = (id: string, isCanary = false): Values => ({
+  id,
+  change: { track: formatTrack(['/web/'], isCanary), revision: 1, stamps: {}, releases: {} },
+});
+const [a, b, c, canary] = [createValues('a'), createValues('b'), createValues('c'), createValues('canary', true)];
+
+/** A number is a time to wait. */
+function run(first: Values, ...steps: (InstanceEvent<Values> | number)[]) {
+  let [state, nowMs] = [createInstance(first, first, 0), 0];
+  for (const step of [...START, minHealthyMs, ...steps]) {
+    if (typeof step === 'number') nowMs += step;
+    state = transition(state, typeof step === 'number' ? { kind: 'tick' } : step, DEFAULT_POLICY, nowMs);
+  }
+  const { target, failure } = state;
+  return { runs: target.id, ...(failure && { halts: failure.isFinding && failure.reason }) };
+}
+
+const takeTurn = (values: Values, hasFinding = false) =>
+  [{ kind: 'offer', values }, { kind: 'turn', isAlone: false, isHalted: false, hasFinding }, ...START] as const;
+
+describe('a finding', () => {
+  const lateHalt = 'failed requests after its restart';
+
+  it('reverts an instance during its turn', () => {
+    expect(run(a, ...takeTurn(b), BLAMED)).toEqual({
+      runs: 'a',
+      halts: 'failed requests and returned to its previous values',
+    });
+  });
+
+  it('halts after the turn, but only during the rollout, the probation or a canary', () => {
+    const late = [minHealthyMs, PROBATION_MS];
+    expect(run(a, ...takeTurn(b), minHealthyMs, BLAMED)).toEqual({ runs: 'b', halts: lateHalt });
+    expect(run(a, ...takeTurn(b), ...late, { ...BLAMED, isRollingOut: true })).toEqual({ runs: 'b', halts: lateHalt });
+    expect(run(a, ...takeTurn(canary), ...late, BLAMED)).toEqual({ runs: 'canary', halts: lateHalt });
+    expect(run(a, ...takeTurn(b), ...late, BLAMED)).toEqual({ runs: 'b' });
+    const promotion = { kind: 'offer', values: createValues('canary') } as const;
+    expect(run(a, ...takeTurn(canary), ...late, promotion, BLAMED)).toEqual({ runs: 'canary' });
+  });
+
+  it('halts nothing if it predates the restart, is excused, or follows an undo or an abort', () => {
+    expect(run(a, BLAMED)).toEqual({ runs: 'a' });
+    expect(run(a, ...takeTurn(b, true), BLAMED)).toEqual({ runs: 'b' });
+    expect(run(a, ...takeTurn(b), { kind: 'excused' }, BLAMED)).toEqual({ runs: 'b' });
+    expect(run(a, ...takeTurn(b), minHealthyMs, ...takeTurn(a), BLAMED)).toEqual({ runs: 'a' });
+    expect(run(canary, ...takeTurn(a), BLAMED)).toEqual({ runs: 'a' });
+  });
+
+  it('is judged once per turn', () => {
+    const resumed = [...takeTurn(b), minHealthyMs, BLAMED, { kind: 'halt-recorded' }, { kind: 'halt-lifted' }] as const;
+    expect(run(a, ...resumed, BLAMED)).toEqual({ runs: 'b' });
+    expect(run(a, ...resumed, ...takeTurn(c), BLAMED)).toMatchObject({ runs: 'b', halts: expect.any(String) });
+  });
+});
+
+describe('blame', () => {
+  const evidence = { own: { requests: 112, failures: 21 }, others: { requests: 1_000, failures: 2 } };
+  const route: Finding = { node: 'lb1', route: 'r', endpoints: ['10.0.0.7:80'], cause: 'status', evidence, sinceMs: 1 };
+  const own = { ...route, instance: 'web-1' };
+
+  it('falls on the instance that a finding names, unless its route is sticky', () => {
+    expect(findBlame([own], 'web-1', false)).toBe(
+      'failed 19% of its requests (21 of 112, mostly 5xx responses; the other instances failed 0.2%)',
+    );
+    expect(findBlame([{ ...own, evidence: undefined }], 'web-1', false)).toBe(
+      'was unreachable from the load balancer lb1',
+    );
+    expect(findBlame([own], 'web-2', true)).toBeUndefined();
+    expect(findBlame([{ ...own, isSticky: true }], 'web-1', false)).toBeUndefined();
+  });
+
+  it("for a failing route falls only on the route's sole instance", () => {
+    expect(findBlame([route], 'web-1', true)).toBe('failed 19% of its requests (21 of 112, mostly 5xx responses)');
+    expect(findBlame([route], 'web-1', false)).toBeUndefined();
+    expect(findBlame([{ ...route, endpoints: ['a:1', 'b:1'] }], 'web-1', true)).toBeUndefined();
+  });
+
+  it('is stored under a prefix that no other instance shares', () => {
+    const prefixes = [undefined, 'a', 'a,', 'a,b', 'ab', 'a%2C'].map((id) => formatFindingPrefix('web', id));
+    for (const prefix of prefixes) expect(prefixes.filter((each) => each.startsWith(prefix))).toEqual([prefix]);
+  });
+});
