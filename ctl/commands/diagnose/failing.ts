@@ -10,6 +10,7 @@ import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
 import { computeRenderedState } from '../../../model/fleet/rendered.ts';
 import { isRouteProblem, ROUTE_STATE_LABELS, type RouteStatus } from '../../../model/fleet/route-status.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
+import type { ServiceFinding } from '../../../model/fleet/traffic.ts';
 import { describeDeletion } from '../../../model/releases/deletion.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
@@ -34,7 +35,7 @@ import {
   wasRead,
 } from '../services/read-fleet.ts';
 import { listRoutes, readServiceRoutes } from '../services/read-routes.ts';
-import { formatSince, readTraffic, type ServiceFinding, suggestRemedy } from '../services/read-traffic.ts';
+import { formatSince, readTraffic, suggestRemedy } from '../services/read-traffic.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { describeUnreachable, measureUnreachableSeconds } from '../services/unreachable.ts';
 import { findIgnoredDeletions, type IgnoredDeletion } from './deletion-checks.ts';

@@ -6,26 +6,20 @@ import {
   createCertificateFinder,
 } from '../../../model/fleet/certificate-status.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
-import {
-  buildRouteStatuses,
-  isRouteProblem,
-  mayHaveRoutes,
-  type RouteStatus,
-} from '../../../model/fleet/route-status.ts';
-import { groupBy } from '../../../model/grouping.ts';
+import { addFindings, isAccepted, type JudgedRoute } from '../../../model/fleet/route-findings.ts';
+import { buildRouteStatuses, mayHaveRoutes } from '../../../model/fleet/route-status.ts';
+import type { Traffic } from '../../../model/fleet/traffic.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
 import { buildView, type FleetReadScope, type FleetView, readSources, wasRead } from './read-fleet.ts';
-import { readTraffic, type ServiceFinding, type Traffic } from './read-traffic.ts';
+import { readTraffic } from './read-traffic.ts';
 
 const listFiles = ({ records }: FleetView) => records.filter((part) => part.kind === 'file');
 
-export interface ListedRoute extends RouteStatus {
+export interface ListedRoute extends JudgedRoute {
   /** Omitted if no load balancer reports one for the host, or none accepts the route. */
   readonly certificate?: CertificateStatus | undefined;
-  /** What real requests show. */
-  readonly findings: readonly ServiceFinding[];
 }
 
 export function toCertificateSources(view: FleetView): CertificateSources {
@@ -43,13 +37,10 @@ export function listRoutes(view: FleetView, traffic: Traffic, service?: string):
   const hasAllFiles = wasRead(view, PUBLISHED_PREFIX);
   const { verdicts } = traffic;
   const sources = { ...view, records, files: listFiles(view), hasAllServices, hasAllFiles, verdicts };
-  const findings = groupBy(traffic.findings, ({ service, route }) => `${service} ${route}`);
   const findCertificate = createCertificateFinder(buildCertificateStatuses(toCertificateSources(view)));
-  return buildRouteStatuses(sources, service).map((status) => {
-    if (status.outcomes.every(({ state }) => isRouteProblem(state))) return { ...status, findings: [] };
-    const own = findings.get(`${status.service} ${status.route.replace(/:.*/s, '')}`) ?? [];
-    return { ...status, certificate: findCertificate(status.route), findings: own };
-  });
+  return addFindings(buildRouteStatuses(sources, service), traffic.findings).map((route) =>
+    isAccepted(route) ? { ...route, certificate: findCertificate(route.route) } : route,
+  );
 }
 
 /** `view` is a read of the service `name`. The other services are read only if it has routes. */

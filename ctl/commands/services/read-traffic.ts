@@ -2,40 +2,24 @@
 import { ignoreDenial } from '../../../client/kv/denial.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
-import { compareCodeUnits } from '../../../model/grouping.ts';
+import { buildTraffic, type ServiceFinding, type Traffic } from '../../../model/fleet/traffic.ts';
 import { describeFinding } from '../../../model/traffic/finding-text.ts';
-import {
-  type Finding,
-  parseTrafficRecord,
-  TRAFFIC_PREFIX,
-  type TrafficRecord,
-} from '../../../model/traffic/records.ts';
+import { type Finding, parseTrafficRecord, TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
 import type { Context } from '../../context/context.ts';
 import { listReadablePrefixes } from '../../queries/own-permissions.ts';
 import { readRecords } from '../../queries/read-records.ts';
 
-export type ServiceFinding = Finding & { readonly service: string };
-
-export interface Traffic {
-  /** Oldest first. */
-  readonly findings: readonly ServiceFinding[];
-  readonly verdicts: readonly (TrafficRecord & { readonly kind: 'routes' })[];
+export interface ReadableTraffic extends Traffic {
   /** Set if the user may read none of the records. */
   readonly isDenied: boolean;
 }
 
-export async function readTraffic(context: Context, service?: string): Promise<Traffic> {
+export async function readTraffic(context: Context, service?: string): Promise<ReadableTraffic> {
   const read = (prefix: string) => readRecords(context, prefix, parseTrafficRecord).catch(ignoreDenial);
   const whole = await read(service === undefined ? TRAFFIC_PREFIX : `${TRAFFIC_PREFIX}${service}/`);
   const parts = whole || service !== undefined ? [] : await listReadablePrefixes(context, TRAFFIC_PREFIX);
   const records = whole ?? (await Promise.all(parts.map(byteStringToUtf8).map(read))).flatMap((each) => each ?? []);
-  return {
-    findings: records
-      .flatMap((record) => (record.kind === 'finding' ? { ...record.finding, service: record.service } : []))
-      .sort((a, b) => a.sinceMs - b.sinceMs || compareCodeUnits(a.node, b.node)),
-    verdicts: records.filter((record) => record.kind === 'routes'),
-    isDenied: whole === undefined && parts.length === 0,
-  };
+  return { ...buildTraffic(records), isDenied: whole === undefined && parts.length === 0 };
 }
 
 export const formatSince = ({ sinceMs }: Finding): string => new Date(sinceMs).toISOString().replace(/\.\d+/, '');

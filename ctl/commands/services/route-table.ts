@@ -1,12 +1,14 @@
 /** Prints routes for `route list` and `service get`. */
 import { isCertificateProblem } from '../../../model/certificate-report.ts';
 import { labelCertificateState } from '../../../model/fleet/certificate-status.ts';
+import { listShownOutcomes } from '../../../model/fleet/route-findings.ts';
 import {
   isRouteProblem,
   ROUTE_STATE_LABELS,
   type RouteOutcome,
   type RouteStatus,
 } from '../../../model/fleet/route-status.ts';
+import { listFailing } from '../../../model/fleet/traffic.ts';
 import { describeFinding } from '../../../model/traffic/finding-text.ts';
 import type { Context } from '../../context/context.ts';
 import { type Column, getTerminalWidth, printColumns, printText } from '../../output/columns.ts';
@@ -38,11 +40,10 @@ function labelCertificate({ certificate }: ListedRoute): string | undefined {
 }
 
 function labelRoute(route: ListedRoute): string {
-  const { findings, outcomes } = route;
-  const isFailing = findings.some(({ instance }) => instance === undefined);
-  const { size } = new Set(findings.flatMap(({ instance }) => instance ?? []));
-  const traffic = isFailing ? 'failing' : size > 0 && `${formatQuantity(size, 'instance')} failing`;
-  const shown = isFailing ? { ...route, outcomes: outcomes.filter(({ state }) => state !== 'active') } : route;
+  const { routes, instances } = listFailing(route.findings);
+  const traffic =
+    routes.length > 0 ? 'failing' : instances.length > 0 && `${formatQuantity(instances.length, 'instance')} failing`;
+  const shown = { ...route, outcomes: listShownOutcomes(route) };
   return [summarizeRoute(shown), traffic, labelCertificate(route)].filter(Boolean).join('; ');
 }
 
