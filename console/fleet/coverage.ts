@@ -20,9 +20,10 @@ const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] =
   [subscribers, [SUBSCRIBERS_PREFIX]],
 ]);
 
-/** Both are set by deferred-problems.ts. */
+/** These are set by deferred-problems.ts. */
 export const areDeferredProblemsLoaded = signal(false);
 export const deferredWarning = signal('');
+export const findingsWarning = signal('');
 
 export const isLoading = computed(
   () => !areDeferredProblemsLoaded.value || isFleetLoading.value || filesMirror.state.value === 'reading',
@@ -33,8 +34,8 @@ export const isHealthUnknown = computed(() =>
   sources.value.some(([source]) => source !== filesMirror && source !== subscribers && source.state.value === 'failed'),
 );
 
-/** Describes what could not be read, or '' if everything was read. */
-export const coverageWarning = computed(() => {
+/** Like {@link coverageWarning}, but does not cover failing requests. */
+export const sourcesWarning = computed(() => {
   const failed = sources.value.filter(([{ state }]) => state.value === 'failed');
   const isPartial = sources.value.some(([source]) => source.isPartial);
   const scope = isPartial ? t('Showing only what you have permission to read.') : deferredWarning.value;
@@ -45,3 +46,6 @@ export const coverageWarning = computed(() => {
     : t('Problems may be hidden: failed to read {prefixes}.', values);
   return `${scope} ${warning}`.trim();
 });
+
+/** Describes what could not be read, or '' if everything was read. */
+export const coverageWarning = computed(() => `${sourcesWarning.value} ${findingsWarning.value}`.trim());

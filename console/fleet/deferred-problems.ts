@@ -1,4 +1,4 @@
-/** Detects the problems whose code is excluded from the initial bundle: rollouts, agents, enrollments and certificates. */
+/** Detects the problems whose code is excluded from the initial bundle: rollouts, agents, enrollments, certificates and requests. */
 
 import { effect } from '@preact/signals';
 import { findTeamProblems } from '../../model/fleet/node-problems.ts';
@@ -8,29 +8,35 @@ import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { mayRead } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
 import { certificateProblems } from './certificates.ts';
-import { areDeferredProblemsLoaded, deferredWarning } from './coverage.ts';
+import { areDeferredProblemsLoaded, deferredWarning, findingsWarning } from './coverage.ts';
 import { explainUnknownEnrollments, findEnrollmentProblems } from './enrollment.ts';
 import { buildPhrase, toPlainText } from './phrase.ts';
 import { deferredProblems, type Problem, withPeriod } from './problems.ts';
 import { explainStops } from './rollout-text.ts';
 import { areRolloutsKnown, rollouts, watchRollouts } from './rollouts.ts';
 import { nodes } from './services.ts';
+import { isTrafficLoading, watchTraffic } from './traffic.ts';
+import { trafficProblems, trafficWarning } from './traffic-problems.ts';
 
 export function watchDeferredProblems(): () => void {
   const stopRollouts = watchRollouts();
+  const stopTraffic = watchTraffic();
   const stopEffect = effect(() => {
     const found = [
       ...rollouts.value.flatMap(findRolloutProblems),
       ...nodes.value.flatMap(findAgentProblems),
       ...findEnrollmentProblems(),
       ...certificateProblems.value,
+      ...trafficProblems.value,
     ];
     if (found.length + deferredProblems.peek().length > 0) deferredProblems.value = found;
     deferredWarning.value = explainUnknownEnrollments();
-    areDeferredProblemsLoaded.value = areRolloutsKnown.value;
+    findingsWarning.value = trafficWarning.value;
+    areDeferredProblemsLoaded.value = areRolloutsKnown.value && !isTrafficLoading.value;
   });
   return () => {
     stopEffect();
+    stopTraffic();
     stopRollouts();
   };
 }

@@ -38,6 +38,8 @@ export interface Problem {
   readonly sentence: Phrase;
   /** The check or application output, or '' if unknown. */
   readonly why: string;
+  /** Replaces the instance counts and `why` in the overview's diagram. */
+  readonly summary?: string;
   /** Route arguments: the screen and the item to open. */
   readonly link: readonly [screen: string, chosen?: Bytes];
 }

@@ -11,6 +11,7 @@ import { overview } from './zh-cn/overview.ts';
 import { releases } from './zh-cn/releases.ts';
 import { services } from './zh-cn/services.ts';
 import { shared } from './zh-cn/shared.ts';
+import { traffic } from './zh-cn/traffic.ts';
 
 export const words: Readonly<Record<string, string>> = {
   ...frame,
@@ -21,6 +22,7 @@ export const words: Readonly<Record<string, string>> = {
   ...credentials,
   ...files,
   ...certificates,
+  ...traffic,
   ...keys,
   ...releases,
   ...others,

@@ -54,7 +54,9 @@ function ServiceHeadings({
 }): JSX.Element {
   const total = services.reduce((sum, service) => sum + service.total, 0);
   const passing = services.reduce((sum, service) => sum + service.healthy, 0);
-  const broken = problems.value.filter(({ kind }) => kind === 'service').length;
+  // A service can have two problems.
+  const subjects = new Set(problems.value.flatMap(({ kind, subject }) => (kind === 'service' ? subject : [])));
+  const broken = services.filter(({ name }) => subjects.has(name)).length;
   const isKnown = services.length > 0 || explainUnknownServices() === undefined;
   return (
     <div class="heads">

@@ -58,7 +58,8 @@ function LazyThinWires({ band }: { band: Band }): JSX.Element {
   );
 }
 
-function describeServiceProblem({ instances, total }: Service, { why, title }: Problem): string {
+function describeServiceProblem({ instances, total }: Service, { why, title, summary }: Problem): string {
+  if (summary !== undefined) return summary;
   const failing = instances.filter(({ state }) => state === 'failing').length;
   if (failing === 0) return why || title;
   const text = t('{n} of {all} unhealthy', { n: failing, all: total });

@@ -7,10 +7,12 @@ import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import type { Instance } from '../../fleet/services.ts';
 import { describeError } from '../../fleet/summaries.ts';
+import { findingsByService } from '../../fleet/traffic.ts';
 import { buildHref } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 import { formatList, formatNumber, formatTime, t } from '../../text/text.ts';
 import { summarizeCheck } from './check-summary.ts';
+import { InstanceFinding } from './findings.tsx';
 import { getInstanceVersion } from './outliers.ts';
 import { getInstanceLabel, type OverrideRequest } from './override-dialog.tsx';
 import type { ServiceHistory } from './service-history.ts';
@@ -122,6 +124,7 @@ function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: 
   const { id, keys, zone, tags, state, checks } = instance;
   const weight = findWeight(instance);
   const isOut = state === 'draining' || state === 'maintenance' || instance.isOverridePending;
+  const finding = findingsByService.value.get(instance.name)?.find((each) => each.instance === id);
   const details = listDetails(instance).join('\n');
   const action = (label: string, question: Omit<OverrideRequest, 'instances'>) => (
     <button
@@ -175,6 +178,7 @@ function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: 
           {course.since === undefined ? null : (
             <small>{t('since {time}', { time: formatPastTime(course.since) })}</small>
           )}
+          {finding === undefined ? null : <InstanceFinding finding={finding} />}
         </td>
         <td class="span">
           <Timeline {...{ course, now, at }} />

@@ -5,6 +5,7 @@
 
 import { computed } from '@preact/signals';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
+import type { Finding } from '../../../model/traffic/records.ts';
 import { buildPhrase, formatPastTime, type Phrase } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import {
@@ -15,6 +16,8 @@ import {
   type Service,
   services,
 } from '../../fleet/services.ts';
+import { findingsByService } from '../../fleet/traffic.ts';
+import { summarizeFindings } from '../../fleet/traffic-problems.ts';
 import type { Author } from '../../store/author.ts';
 import { t } from '../../text/text.ts';
 import { summarizeFailures } from './check-summary.ts';
@@ -25,6 +28,7 @@ const KINDS = [
   'gone',
   'weightless',
   'held',
+  'requests',
   'fails',
   'expired',
   'invalid',
@@ -49,6 +53,8 @@ export const getInstanceVersion = ({ attrs }: Instance): string | undefined => a
 export interface Outlier {
   readonly service: Service;
   readonly kind: Kind;
+  /** Set for the kind `requests`. */
+  readonly findings?: readonly Finding[];
 }
 
 export interface ClassifiedServices {
@@ -65,12 +71,15 @@ interface Traits {
 }
 
 /** Classification of all services, computed once and shared by the screen and its list. */
-export const classifiedServices = computed(() => classifyServices(services.value));
+export const classifiedServices = computed(() => classifyServices(services.value, findingsByService.value));
 
 /** Keyed by identity: any change to a service produces a new object. */
 const traitsCache = new WeakMap<Service, Traits>();
 
-export function classifyServices(found: readonly Service[]): ClassifiedServices {
+export function classifyServices(
+  found: readonly Service[],
+  failing: ReadonlyMap<string, readonly Finding[]> = new Map(),
+): ClassifiedServices {
   const all = found.map((service) => ({ service, traits: getTraits(service) }));
   const isRare = (test: (traits: Traits) => boolean, among: (traits: Traits) => boolean = () => true) => {
     const group = all.filter(({ traits }) => among(traits));
@@ -86,7 +95,10 @@ export function classifyServices(found: readonly Service[]): ClassifiedServices 
     const other =
       isSingleRare && isSingle ? 'single' : isOneZoneRare && isSpread(traits) && zones === 1 ? 'zone' : undefined;
     const found = kind ?? other;
-    if (found === undefined) alike.push(service);
+    const findings = failing.get(service.name);
+    const isWorse = found !== undefined && KINDS.indexOf(found) < KINDS.indexOf('requests');
+    if (findings !== undefined && !isWorse) unlike.push({ service, kind: 'requests', findings });
+    else if (found === undefined) alike.push(service);
     else unlike.push({ service, kind: found });
   }
   return { unlike: unlike.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind)), alike };
@@ -148,7 +160,10 @@ function groupInstances<T extends string | number>(
 }
 
 /** `authors` identifies who took each instance out of service, keyed by `<name>/<id>`. */
-export function describeOutlier({ service, kind }: Outlier, authors: ReadonlyMap<string, Author>): Phrase {
+export function describeOutlier(
+  { service, kind, findings = [] }: Outlier,
+  authors: ReadonlyMap<string, Author>,
+): Phrase {
   const { instances, goneAt, total: all } = service;
   switch (kind) {
     case 'gone':
@@ -162,6 +177,8 @@ export function describeOutlier({ service, kind }: Outlier, authors: ReadonlyMap
       return describeFailingInstances(service, kind === 'down');
     case 'held':
       return buildPhrase(t('*{n} of {all} held*'), { n: countByState(service, 'held'), all });
+    case 'requests':
+      return [{ text: summarizeFindings(findings), marked: true }];
     case 'expired':
       return buildPhrase(t('*{n} of {all} expired*'), { n: countUnreachable(service), all });
     case 'invalid':

@@ -2,10 +2,12 @@
 
 import { computed } from '@preact/signals';
 import type { CertificateStatus } from '../../../model/fleet/certificate-status.ts';
-import { ROUTE_STATE_LABELS, type RouteState, type RouteStatus } from '../../../model/fleet/route-status.ts';
+import { type JudgedRoute, listShownOutcomes } from '../../../model/fleet/route-findings.ts';
+import { ROUTE_STATE_LABELS, type RouteState } from '../../../model/fleet/route-status.ts';
 import { parseRouteOrPlaceholder, type Route } from '../../../model/routes/route.ts';
 import { getCertificateColor, getCertificateLabel } from '../../fleet/certificate-state.tsx';
 import { t } from '../../text/text.ts';
+import { labelFindings } from './findings.tsx';
 import { ROUTE_BADGES } from './route-badge.tsx';
 import { allRoutes, findCertificate } from './route-statuses.ts';
 import { matchesRoute, parseSearchTerms } from './search-terms.ts';
@@ -14,10 +16,10 @@ import { matchesRoute, parseSearchTerms } from './search-terms.ts';
 const SEVERITIES = ['bad', 'warn', 'unknown', '', 'good'] as const;
 
 export interface RouteEntry {
-  readonly status: RouteStatus;
+  readonly status: JudgedRoute;
   readonly parsed: Route | undefined;
   readonly certificate: CertificateStatus | undefined;
-  /** That of the worst outcome, or of the certificate. */
+  /** That of the worst outcome or finding, or of the certificate. */
   readonly severity: (typeof SEVERITIES)[number];
   readonly searchText: string;
 }
@@ -31,8 +33,9 @@ export const needsAttention = ({ severity }: RouteEntry): boolean => severity ==
 
 const getSeverity = (state: RouteState): string => (state === 'unknown' ? state : ROUTE_BADGES[state][2]);
 
-function createEntry(status: RouteStatus): RouteEntry {
-  const { route, service, held, outcomes } = status;
+function createEntry(status: JudgedRoute): RouteEntry {
+  const { route, service, held, findings } = status;
+  const outcomes = listShownOutcomes(status);
   const labels = outcomes.flatMap(({ state, renderers }) => [
     t(ROUTE_BADGES[state][1]),
     ROUTE_STATE_LABELS[state],
@@ -40,6 +43,11 @@ function createEntry(status: RouteStatus): RouteEntry {
   ]);
   if (held > 0) labels.push(t('{n} held', { n: held }));
   const severities = outcomes.map(({ state }) => getSeverity(state));
+  const failure = labelFindings(findings);
+  if (failure !== undefined) {
+    labels.push(failure.label, 'failing');
+    severities.push(failure.color);
+  }
   const certificate = findCertificate.value(route);
   if (certificate !== undefined) {
     labels.push(getCertificateLabel(certificate.state));

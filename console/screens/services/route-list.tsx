@@ -1,7 +1,8 @@
 /** The searchable list of all routes. */
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { coverageWarning } from '../../fleet/coverage.ts';
+import { sourcesWarning } from '../../fleet/coverage.ts';
+import { explainUnknownFindings } from '../../fleet/traffic.ts';
 import { explainUnknownFiles, explainUnknownServices } from '../../fleet/unknown.ts';
 import { navigate, route } from '../../routing/route.ts';
 import { formatList, pluralize, t } from '../../text/text.ts';
@@ -48,6 +49,7 @@ export function RouteList(): JSX.Element {
 
 function Results({ all, query }: { all: readonly RouteEntry[]; query: string }): JSX.Element {
   const found = useMemo(() => searchRoutes(all, query), [all, query]);
+  const unknown = explainUnknownFindings(all.map(({ status }) => status.service));
   return (
     <>
       <p class="route-summary soft" role="status">
@@ -58,9 +60,10 @@ function Results({ all, query }: { all: readonly RouteEntry[]; query: string }):
       </p>
       {hasAllRoutes.value ? null : (
         <p class="route-summary warn">
-          {t('Some routes may be missing.')} {explainOmittedRoots() ?? coverageWarning.value}
+          {t('Some routes may be missing.')} {explainOmittedRoots() ?? sourcesWarning.value}
         </p>
       )}
+      {unknown === '' ? null : <p class="route-summary warn">{unknown}</p>}
       {found.length === 0 ? (
         <p class="part soft">{t('No matching routes.')}</p>
       ) : (

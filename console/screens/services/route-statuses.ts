@@ -3,15 +3,12 @@
 import { computed } from '@preact/signals';
 import { createCertificateFinder } from '../../../model/fleet/certificate-status.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
-import {
-  buildRouteStatuses,
-  mayHaveRoutes,
-  type RouteSources,
-  type RouteStatus,
-} from '../../../model/fleet/route-status.ts';
+import { addFindings, type JudgedRoute } from '../../../model/fleet/route-findings.ts';
+import { buildRouteStatuses, mayHaveRoutes, type RouteSources } from '../../../model/fleet/route-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { certificates } from '../../fleet/certificates.ts';
 import { isFleetLoading, mirror, nodes, parseRecord, roots, type Service, services } from '../../fleet/services.ts';
+import { isTrafficLoading, traffic } from '../../fleet/traffic.ts';
 import type { Mirror } from '../../store/mirror.ts';
 import { mirror as reports, templates } from '../../store/templates.ts';
 
@@ -39,17 +36,23 @@ function collectSources(): RouteSources {
     files: files.value,
     hasAllServices: hasAllServices.value,
     hasAllFiles: isComplete(reports),
+    verdicts: traffic.value.verdicts,
   };
 }
 
+const areReportsLoading = computed(() => reports.state.value === 'reading' || isTrafficLoading.value);
+
+const listRoutes = (only?: string): JudgedRoute[] =>
+  addFindings(buildRouteStatuses(collectSources(), only), traffic.value.findings);
+
 /** Undefined while loading. */
-export const allRoutes = computed((): RouteStatus[] | undefined =>
-  isFleetLoading.value || reports.state.value === 'reading' ? undefined : buildRouteStatuses(collectSources()),
+export const allRoutes = computed((): JudgedRoute[] | undefined =>
+  isFleetLoading.value || areReportsLoading.value ? undefined : listRoutes(),
 );
 
-export function listServiceRoutes(name: string, service: Service | undefined): RouteStatus[] {
-  if (reports.state.value === 'reading' || !mayHaveRoutes(service ?? { name, instances: [] }, files.value)) return [];
-  return buildRouteStatuses(collectSources(), name);
+export function listServiceRoutes(name: string, service: Service | undefined): JudgedRoute[] {
+  if (areReportsLoading.value || !mayHaveRoutes(service ?? { name, instances: [] }, files.value)) return [];
+  return listRoutes(name);
 }
 
 export const findCertificate = computed(() => createCertificateFinder(certificates.value));

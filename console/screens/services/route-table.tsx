@@ -1,11 +1,13 @@
 /** A table of routes with their statuses and reasons. */
 
 import type { JSX } from 'preact';
+import { listShownOutcomes } from '../../../model/fleet/route-findings.ts';
 import { isRouteProblem, type RouteOutcome } from '../../../model/fleet/route-status.ts';
 import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { formatNumber, t } from '../../text/text.ts';
+import { FindingReasons, FindingsBadge } from './findings.tsx';
 import { OutcomeBadge, ROUTE_BADGES } from './route-badge.tsx';
 import { needsAttention, type RouteEntry } from './route-entries.ts';
 
@@ -60,7 +62,7 @@ function RendererNotes({ entries }: { entries: readonly RouteEntry[] }): JSX.Ele
 }
 
 function Row({ entry }: { entry: RouteEntry }): JSX.Element {
-  const { service, healthy, total, held, outage, outcomes } = entry.status;
+  const { service, healthy, total, held, outage, findings } = entry.status;
   return (
     <tr data-problem={needsAttention(entry) ? entry.severity : undefined}>
       <td class="target">
@@ -73,7 +75,7 @@ function Row({ entry }: { entry: RouteEntry }): JSX.Element {
         {formatNumber(healthy)}/{formatNumber(total)}
       </td>
       <td class="status">
-        {outcomes.map((outcome) => (
+        {listShownOutcomes(entry.status).map((outcome) => (
           <div key={outcome.state}>
             <OutcomeBadge outcome={outcome} />
             {isSpecificToRoute(outcome)
@@ -81,6 +83,8 @@ function Row({ entry }: { entry: RouteEntry }): JSX.Element {
               : null}
           </div>
         ))}
+        <FindingsBadge findings={findings} />
+        <FindingReasons findings={findings} />
         {outage === undefined ? null : <p>{t('No instance is in use: {causes}', { causes: outage })}</p>}
         {held === 0 ? null : <p>{t('{n} held', { n: held })}</p>}
         {entry.certificate === undefined ? null : (

@@ -1,11 +1,15 @@
 /** Lists the routes that a service declares, with what the renderers make of them. */
 
 import type { JSX } from 'preact';
-import type { RouteStatus } from '../../../model/fleet/route-status.ts';
+import { type JudgedRoute, listShownOutcomes } from '../../../model/fleet/route-findings.ts';
+import { groupBy } from '../../../model/grouping.ts';
+import type { Finding } from '../../../model/traffic/records.ts';
 import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
 import type { Service } from '../../fleet/services.ts';
+import { explainUnknownFindings, findingsByService } from '../../fleet/traffic.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
+import { FindingReasons, FindingsBadge } from './findings.tsx';
 import { OutcomeBadge } from './route-badge.tsx';
 import { findCertificate, listServiceRoutes } from './route-statuses.ts';
 
@@ -14,23 +18,48 @@ const SHOWN_ROUTES_MAX = 64;
 
 export function Routes({ name, service }: { name: string; service: Service | undefined }): JSX.Element | null {
   const routes = listServiceRoutes(name, service);
-  if (routes.length === 0) return null;
+  const matched = new Set(routes.flatMap(({ findings }) => findings));
+  const unmatched = (findingsByService.value.get(name) ?? []).filter((finding) => !matched.has(finding));
+  // Failing routes come first, so that the limit does not hide them.
+  const rows = [
+    ...[...groupBy(unmatched, ({ route }) => route)].map(([route, findings]) => (
+      <BackendRow key={`backend ${route}`} name={route} findings={findings} />
+    )),
+    ...routes
+      .toSorted((a, b) => Math.sign(b.findings.length) - Math.sign(a.findings.length))
+      .map((status) => <Row key={status.route} status={status} />),
+  ];
+  if (rows.length === 0) return null;
+  const unknown = explainUnknownFindings([name]);
   return (
     <section class="part" aria-label={t('Routes')}>
       <h2>{t('Routes')}</h2>
-      <ul class="uses routes">
-        {routes.slice(0, SHOWN_ROUTES_MAX).map((status) => (
-          <Row key={status.route} status={status} />
-        ))}
-      </ul>
-      {routes.length > SHOWN_ROUTES_MAX ? (
-        <p class="soft">{t('and {n} more', { n: routes.length - SHOWN_ROUTES_MAX })}</p>
+      <ul class="uses routes">{rows.slice(0, SHOWN_ROUTES_MAX)}</ul>
+      {rows.length > SHOWN_ROUTES_MAX ? (
+        <p class="soft">{t('and {n} more', { n: rows.length - SHOWN_ROUTES_MAX })}</p>
       ) : null}
+      {unknown === '' ? null : <p class="warn">{unknown}</p>}
     </section>
   );
 }
 
-function Row({ status: { route, healthy, total, outcomes } }: { status: RouteStatus }): JSX.Element {
+/** A backend of a hand-written configuration is known only from its findings. */
+function BackendRow({ name, findings }: { name: string; findings: readonly Finding[] }): JSX.Element {
+  return (
+    <li>
+      <code>{escapeInvisible(name)}</code>
+      <span />
+      <div>
+        <FindingsBadge findings={findings} />
+      </div>
+      <FindingReasons findings={findings} />
+    </li>
+  );
+}
+
+function Row({ status }: { status: JudgedRoute }): JSX.Element {
+  const { route, healthy, total, findings } = status;
+  const outcomes = listShownOutcomes(status);
   const certificate = findCertificate.value(route);
   return (
     <li>
@@ -40,6 +69,7 @@ function Row({ status: { route, healthy, total, outcomes } }: { status: RouteSta
         {outcomes.map((outcome) => (
           <OutcomeBadge key={outcome.state} outcome={outcome} />
         ))}
+        <FindingsBadge findings={findings} />
         {certificate === undefined ? null : <CertificateBadge status={certificate} />}
       </div>
       {outcomes
@@ -47,6 +77,7 @@ function Row({ status: { route, healthy, total, outcomes } }: { status: RouteSta
         .map((reason) => (
           <p key={reason}>{escapeInvisible(reason)}</p>
         ))}
+      <FindingReasons findings={findings} />
       {certificate === undefined ? null : <CertificateReasons status={certificate} />}
     </li>
   );

@@ -5,6 +5,7 @@ import { ErrorMessage } from '../../components/error-message.tsx';
 import { usePanes } from '../../components/panes.ts';
 import { watchFleet } from '../../fleet/problems.ts';
 import { isFleetLoading, mirror, prefixes, services, setPrefixes } from '../../fleet/services.ts';
+import { isTrafficLoading, watchTraffic } from '../../fleet/traffic.ts';
 import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { route } from '../../routing/route.ts';
 import { toText } from '../../store/bytes.ts';
@@ -24,6 +25,7 @@ export function Screen(): JSX.Element {
   useEffect(watchOverrideAuthors, []);
   useEffect(watchDrainRecords, []);
   useEffect(watchFleet, []);
+  useEffect(watchTraffic, []);
   return route.value.query.get('view') === 'routes' ? <RouteList /> : <ServicePanes />;
 }
 
@@ -60,7 +62,7 @@ function ServicePanes(): JSX.Element {
  */
 function useDefaultService(): string | undefined {
   const [first, setFirst] = useState<string>();
-  const isReady = services.value.length > 0;
+  const isReady = services.value.length > 0 && !isTrafficLoading.value;
   useEffect(() => {
     if (!isReady) return;
     const { unlike, alike } = classifiedServices.peek();
