@@ -21,6 +21,7 @@ import { checkProduction, formatChecklist } from './production.ts';
 import { checkRollouts } from './rollout-checks.ts';
 import { checkTemplates } from './template-checks.ts';
 import { checkTokens } from './token-checks.ts';
+import { checkTrafficAccess } from './traffic-checks.ts';
 
 interface DoctorFlags {
   readonly beforeUpgrade?: boolean;
@@ -69,6 +70,8 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
     found.push(...(await checkTemplates(context)), ...(await checkHosts(context, readable)));
     certificates = await checkCertificates(context);
     found.push(...certificates.findings, ...(production ? certificates.productionNotes : []));
+    // The status is unknown if the user may not read it, which implies authentication.
+    if ((await readAuthStatus(context)) !== false) found.push(...(await checkTrafficAccess(context)));
   }
   const hasErrors = found.some(({ severity }) => severity === 'wrong');
   const checklist = production ? checkProduction(examination, await readAuthStatus(context), certificates?.https) : [];
