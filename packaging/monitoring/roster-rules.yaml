@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: "Real requests through {{ $labels.instance }} are failing ({{ $labels.kind }} count: {{ $value }})"
           description: Health checks may still pass. Run `rosterctl failing` for the route, the instance and the counts.
+      - alert: RosterRouteErrorsHigh
+        expr: (sum by (service, route) (rate(roster_confd_route_responses_total{class="5xx"}[5m])) > 0.05) / sum by (service, route) (rate(roster_confd_route_responses_total[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.route }} ({{ $labels.service }}) answers more than 5% of its requests with a 5xx status"
+          description: If all instances fail alike, `rosterctl failing` lists the route only once most requests fail. Check the service's dependencies and recent changes.
       - alert: RosterRolloutHalted
         expr: max by (job) (roster_rollouts_halted or roster_confd_rollouts_halted) > 0
         for: 1m

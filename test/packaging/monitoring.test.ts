@@ -61,7 +61,7 @@ describe('alert rules and dashboard', () => {
     const { promtool } = requirePeers(context, 'promtool');
     expect(
       execFileSync(promtool, ['check', 'rules', `${MONITORING_DIRECTORY}roster-rules.yaml`], { encoding: 'utf8' }),
-    ).toContain('SUCCESS: 17 rules found');
+    ).toContain('SUCCESS: 18 rules found');
   });
 
   it('alert on an old backup, but not after a restart', (context) => {
@@ -117,5 +117,66 @@ describe('alert rules and dashboard', () => {
     const file = join(directory, 'rollout-tests');
     writeFileSync(file, JSON.stringify({ rule_files: [`${MONITORING_DIRECTORY}roster-rules.yaml`], tests }));
     execFileSync(promtool, ['test', 'rules', file]);
+  });
+
+  describe('for requests', () => {
+    const responses = (instance: string, route: string, status: string, perSecond: number) => ({
+      series: `roster_confd_route_responses_total{instance="${instance}",service="s",route="${route}",class="${status}"}`,
+      values: `0+${60 * perSecond}x20`,
+    });
+    const series = [
+      ...['a', 'b'].flatMap((instance) => [
+        responses(instance, 'bad', '2xx', 3),
+        responses(instance, 'bad', '5xx', 1),
+        {
+          series: `roster_confd_instance_failures_total{instance="${instance}",service="s",id="1"}`,
+          values: '0+60x20',
+        },
+        { series: `roster_confd_traffic_findings{instance="${instance}",kind="instance"}`, values: '1x20' },
+        { series: `roster_confd_traffic_findings{instance="${instance}",kind="route"}`, values: '0x20' },
+      ]),
+      responses('a', 'good', '2xx', 1),
+      responses('a', 'idle', '5xx', 0),
+      responses('a', 'quiet', '5xx', 1 / 32),
+    ];
+
+    /** `expected` has the values by label set. */
+    function checkQuery(promtool: string, expr: string, expected: Record<string, number>): void {
+      const samples = Object.entries(expected).map(([labels, value]) => ({ labels: `{${labels}}`, value }));
+      const queries = [{ expr, eval_time: '20m', exp_samples: samples }];
+      const tests = [{ interval: '1m', input_series: series, promql_expr_test: queries }];
+      const file = join(directory, 'request-tests');
+      writeFileSync(file, JSON.stringify({ rule_files: [`${MONITORING_DIRECTORY}roster-rules.yaml`], tests }));
+      execFileSync(promtool, ['test', 'rules', file]);
+    }
+
+    const route = (name: string) => `service="s",route="${name}"`;
+    it.for<[string, Record<string, number>]>([
+      [
+        'Responses by route and status class',
+        {
+          [`${route('bad')},class="2xx"`]: 6,
+          [`${route('bad')},class="5xx"`]: 2,
+          [`${route('good')},class="2xx"`]: 1,
+          [`${route('idle')},class="5xx"`]: 0,
+          [`${route('quiet')},class="5xx"`]: 1 / 32,
+        },
+      ],
+      ['Share of 5xx responses by route', { [route('bad')]: 0.25, [route('good')]: 0, [route('quiet')]: 1 }],
+      ['Failures by instance', { 'service="s",id="1"': 2 }],
+      ['Failing routes and instances', { 'kind="instance"': 1, 'kind="route"': 0 }],
+    ])('combine the load balancers in the panel "%s"', ([title, expected], context) => {
+      const { panels } = JSON.parse(readFileSync(`${MONITORING_DIRECTORY}roster-dashboard.json`, 'utf8'));
+      const { targets } = panels.find((panel: { title: string }) => panel.title === title);
+      checkQuery(requirePeers(context, 'promtool').promtool, targets[0].expr, expected);
+    });
+
+    it('alert on findings and on many errors, but not on a few errors of a quiet route', (context) => {
+      const firing = 'ALERTS{alertname=~"RosterRequestsFailing|RosterRouteErrorsHigh",alertstate="firing"}';
+      checkQuery(requirePeers(context, 'promtool').promtool, `count by (alertname, kind, route) (${firing})`, {
+        'alertname="RosterRequestsFailing",kind="instance"': 2,
+        'alertname="RosterRouteErrorsHigh",route="bad"': 1,
+      });
+    });
   });
 });
