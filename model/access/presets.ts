@@ -108,11 +108,11 @@ export function listGrants(preset: Preset, scope: Scope = {}): Grant[] {
   });
 }
 
-/** Returns the grants that the preset has in addition to those of its base. They take no scope. */
-export function listAddedGrants(preset: Preset): Grant[] {
+/** Returns the grants that the preset has in addition to those of its base. */
+export function listAddedGrants(preset: Preset, scope: Scope): Grant[] {
   const base = BASE_PRESETS[preset];
-  const inherited = base === undefined ? [] : listGrants(base);
-  return listGrants(preset).filter(({ prefix }) => !inherited.some((grant) => grant.prefix === prefix));
+  const inherited = base === undefined ? [] : listGrants(base, scope);
+  return listGrants(preset, scope).filter(({ prefix }) => !inherited.some((grant) => grant.prefix === prefix));
 }
 
 export function isScopedBy(preset: Preset, part: keyof Scope): boolean {

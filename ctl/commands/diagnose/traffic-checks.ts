@@ -4,12 +4,13 @@ import { hasCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { type Permission, PermissionType } from '../../../core/wire/messages.ts';
-import { listGrants, type Preset } from '../../../model/access/presets.ts';
+import { listGrants } from '../../../model/access/presets.ts';
 import { type LoadBalancer, listLoadBalancers } from '../../../model/fleet/load-balancers.ts';
 import type { ReportedFile } from '../../../model/fleet/route-renderers.ts';
 import type { Traffic } from '../../../model/fleet/traffic.ts';
 import { TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
 import type { Context } from '../../context/context.ts';
+import { formatScopeFlags, inferScope } from '../../etcdctl/v3/preset-scope.ts';
 import { formatPresetRole } from '../../etcdctl/v3/preset-user.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { GRANT_COMMAND, GRANT_USER } from '../services/certificate-format.ts';
@@ -17,10 +18,7 @@ import { formatNameList } from '../services/format.ts';
 import { buildView, type FleetReadScope, readSources } from '../services/read-fleet.ts';
 import { readTraffic } from '../services/read-traffic.ts';
 import type { Note } from './before-upgrade.ts';
-import { formatScopeFlags, inferScope } from './preset-scope.ts';
 
-/** The presets of the programs that halt a rollout. */
-const READER_PRESETS: readonly Preset[] = ['agent', 'application'];
 export const LISTED_USERS_MAX = 20;
 
 /** Only warns, because routing and rollouts work without these permissions. Requires authentication to be enabled. */
@@ -73,8 +71,11 @@ async function checkReaders(context: Context): Promise<Note[]> {
   const existing = new Set((await client.call(rpcs.roleList, {}, call)).roles);
   const notes: Note[] = [];
   for (const user of users) {
-    const presets = READER_PRESETS.filter((preset) => existing.has(formatPresetRole(preset, user)));
-    if (presets.length > 0) notes.push(...(await checkReader(context, user, presets)));
+    // `registrator exec --config`, which halts rollouts, needs both presets.
+    const isReader = (['agent', 'application'] as const).every((preset) =>
+      existing.has(formatPresetRole(preset, user)),
+    );
+    if (isReader) notes.push(...(await checkReader(context, user)));
   }
   if (notes.length <= LISTED_USERS_MAX) return notes;
   const text = `additional users that cannot read failing requests: ${notes.length - LISTED_USERS_MAX}`;
@@ -82,25 +83,24 @@ async function checkReaders(context: Context): Promise<Note[]> {
   return [...notes.slice(0, LISTED_USERS_MAX), { severity: 'warning', text, remedy }];
 }
 
-async function checkReader({ client, call }: Context, user: string, presets: readonly Preset[]): Promise<Note[]> {
+async function checkReader({ client, call }: Context, user: string): Promise<Note[]> {
   const { roles } = await client.call(rpcs.userGet, { name: user }, call);
   if (roles.includes('root')) return [];
   const byRole = new Map<string, readonly Permission[]>();
   for (const role of roles) byRole.set(role, (await client.call(rpcs.roleGet, { role }, call)).perm);
   const granted = [...byRole.values()].flat();
-  return presets.flatMap((preset): Note | [] => {
-    const scope = inferScope(byRole.get(formatPresetRole(preset, user)) ?? []);
-    if (scope === undefined) return [];
-    const missing = listGrants(preset, scope)
-      .map(({ prefix }) => prefix)
-      .filter((prefix) => prefix.startsWith(TRAFFIC_PREFIX) && !mayRead(granted, prefix));
-    if (missing.length === 0) return [];
-    const text = `user ${user} cannot read ${formatNameList(missing)}, so failing requests do not halt its rollouts`;
-    // Without the scope flags, the command would extend the role to all services and nodes.
-    const command = ['rosterctl user add', quoteShellWord(user), '--preset', preset, ...formatScopeFlags(scope)];
-    const remedy = `Run: ${command.join(' ')}`;
-    return { severity: 'warning', text: sanitizeForTerminal(text), remedy: sanitizeForTerminal(remedy) };
-  });
+  const scope = inferScope(byRole.get(formatPresetRole('agent', user)) ?? []);
+  if (scope === undefined) return [];
+  const missing = listGrants('agent', scope)
+    .map(({ prefix }) => prefix)
+    .filter((prefix) => prefix.startsWith(TRAFFIC_PREFIX) && !mayRead(granted, prefix));
+  if (missing.length === 0) return [];
+  const text = `user ${user} cannot read ${formatNameList(missing)}, so failing requests do not halt its rollouts`;
+  // Without the scope flags, the command would extend the role to all services and nodes.
+  const command = ['rosterctl user add', quoteShellWord(user), '--preset agent', ...formatScopeFlags(scope)];
+  return [
+    { severity: 'warning', text: sanitizeForTerminal(text), remedy: sanitizeForTerminal(`Run: ${command.join(' ')}`) },
+  ];
 }
 
 function mayRead(permissions: readonly Permission[], prefix: string): boolean {

@@ -10,6 +10,7 @@ import { type AuthUserAddRequest, type Permission, PermissionType } from '../../
 import { BASE_PRESETS, type Grant, listAddedGrants, type Preset } from '../../../model/access/presets.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import type { ScopedPreset } from './preset-flags.ts';
+import { inferScope } from './preset-scope.ts';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;
 const PERMISSION_TYPES = { read: READ, write: WRITE, readwrite: READWRITE };
@@ -52,7 +53,7 @@ async function inheritScope(
   if (role === undefined || !roles.includes(role)) return undefined;
   const { perm } = await context.client.call(rpcs.roleGet, { role }, context.call);
   context.warn(`The new role has the same scope as ${role}`);
-  return [...perm, ...listAddedGrants(preset).map(toPermission)];
+  return [...perm, ...listAddedGrants(preset, inferScope(perm) ?? { service: [] }).map(toPermission)];
 }
 
 /** A role outlives its user, and a new user with the same name must not inherit a wider scope. */

@@ -39,7 +39,8 @@ it('upgrades an existing renderer without widening its scope', async () => {
   expect((await cluster.asRoot('user add lb --preset load-balancer')).stderr).not.toContain('Warning');
   await cluster.succeed('user revoke-role lb roster:renderer:lb');
   const lines = [`put ${KEY} x`, 'get /app/a', 'get /services/web/a', 'get /services/db/a'];
-  expect(await Promise.all(lines.map(async (line) => (await run(line)).code))).toEqual([0, 0, 0, 1]);
+  lines.push('put /_roster/traffic/web/a x', 'put /_roster/traffic/db/a x');
+  expect(await Promise.all(lines.map(async (line) => (await run(line)).code))).toEqual([0, 0, 0, 1, 0, 1]);
 });
 
 it('upgrades the enrolled hosts of a join pool', async () => {

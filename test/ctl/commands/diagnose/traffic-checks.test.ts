@@ -49,10 +49,11 @@ async function addLoadBalancer(isCurrent = true): Promise<void> {
 }
 
 /** Creates a user as an earlier version would have. */
-async function addOutdatedUser(name: string, preset: string, flags = ''): Promise<void> {
-  await succeed(`user add ${name} --no-password --preset ${preset} ${flags}`.trim());
+async function addOutdatedUser(name: string, flags = ''): Promise<void> {
+  await succeed(`user add ${name} --no-password --preset agent ${flags}`.trim());
+  await succeed(`user add ${name} --preset application --prefix /config/ --service shop`);
   onTestFinished(async () => void (await succeed(`user delete ${name}`)));
-  const role = `roster:${preset}:${name}`;
+  const role = `roster:agent:${name}`;
   for (const { key, range_end } of (await client.call(rpcs.roleGet, { role })).perm) {
     if (key.startsWith(TRAFFIC_PREFIX)) await client.call(rpcs.roleRevokePermission, { role, key, range_end });
   }
@@ -93,12 +94,12 @@ it('does not ask for a permission that an older renderer cannot use', async () =
 });
 
 it.for([
-  ['all', 'agent', ''],
-  ['team', 'agent', '--prefix /app/ --service cart --service shop --node web:1'],
-  ['app', 'application', '--prefix /config/shop/ --prefix /services/db/ --service shop'],
-] as const)('prints the command that upgrades the user %s within its scope', async ([user, preset, flags]) => {
-  await addOutdatedUser(user, preset, flags);
-  const token = preset === 'agent' ? await enrollHost(user, user) : await succeed(`token create app --user ${user}`);
+  ['all', ''],
+  ['team', '--prefix /app/ --service cart --service shop --node web:1'],
+  ['layout', '--prefix /config/shop/ --prefix /services/db/ --service shop'],
+] as const)('prints the command that upgrades the user %s within its scope', async ([user, flags]) => {
+  await addOutdatedUser(user, flags);
+  const token = await enrollHost(user, user);
   const read = async (service: string) => (await runAs(token, `get --prefix ${TRAFFIC_PREFIX}${service}/`)).code;
   // The permission is of no use without a load balancer.
   expect(await diagnose()).toEqual([]);
@@ -106,7 +107,7 @@ it.for([
   const [warning = '', ...others] = await diagnose();
   expect([warning, others]).toEqual([expect.stringContaining(`user ${user} cannot read ${TRAFFIC_PREFIX}`), []]);
   const command = warning.split('Run: rosterctl ')[1]!;
-  expect(command).toBe(`user add ${user} --preset ${preset} ${flags}`.trim());
+  expect(command).toBe(`user add ${user} --preset agent ${flags}`.trim());
   expect(await read('shop')).toBe(1);
   await succeed(command);
   expect([await read('shop'), await read('db')]).toEqual([0, flags === '' ? 0 : 1]);
@@ -115,14 +116,14 @@ it.for([
 
 it('accepts the permission from another role', async () => {
   await addLoadBalancer();
-  await addOutdatedUser('both', 'agent', '--service shop');
+  await addOutdatedUser('both', '--service shop');
   await succeed('user add both --preset viewer');
   expect(await diagnose()).toEqual([]);
 });
 
 it('limits the number of users that it lists', async () => {
   await addLoadBalancer();
-  for (let i = 0; i <= LISTED_USERS_MAX; i++) await addOutdatedUser(`many-${i}`, 'application');
+  for (let i = 0; i <= LISTED_USERS_MAX; i++) await addOutdatedUser(`many-${i}`);
   expect((await diagnose()).slice(LISTED_USERS_MAX)).toEqual([expect.stringMatching(/additional users .*: 1\./)]);
 });
 

@@ -8,7 +8,7 @@ import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
 import { SYSTEM_PREFIX } from '../../../model/prefixes.ts';
 
-/** For the `agent` and `application` presets. Returns undefined if the role no longer covers any service. */
+/** For a preset that covers the catalog. Returns undefined if the role no longer covers any service. */
 export function inferScope(permissions: readonly Permission[]): Scope | undefined {
   const prefixes = permissions.flatMap(({ key, range_end }) =>
     range_end === prefixEnd(key) ? byteStringToUtf8(key) : [],
