@@ -302,7 +302,7 @@ function watchTraffic(
   const reports = publisher?.traffic;
   if (settings.noop || (reports === undefined && monitor === undefined)) return undefined;
   reports?.follow(() => renderer.catalog?.routes.table);
-  const traffic = new TrafficMonitor(renderer, log, (findings) => reports?.updateFindings(findings));
+  const traffic = new TrafficMonitor(renderer, log, reports);
   monitor?.watchTraffic(traffic);
   return traffic;
 }

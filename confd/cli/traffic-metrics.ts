@@ -27,7 +27,7 @@ export function addTrafficMetrics(
   const listRoutes = () => read()?.routes ?? [];
   addCounter(
     'roster_confd_route_responses_total',
-    'Total number of responses that clients received from HAProxy, by route and status class.',
+    'Total number of responses that clients received from the proxy, by route and status class.',
     ['service', 'route', 'class'],
     () =>
       listRoutes().flatMap(({ service, route, responses }) =>
@@ -35,8 +35,14 @@ export function addTrafficMetrics(
       ),
   );
   addCounter(
+    'roster_confd_route_response_seconds_total',
+    'Total duration of the responses that clients received from the proxy, by route. HAProxy does not provide it.',
+    ['service', 'route'],
+    () => listRoutes().map(({ service, route, seconds }): [string[], number] => [[service, route], seconds]),
+  );
+  addCounter(
     'roster_confd_instance_failures_total',
-    'Total number of 5xx responses, failed connections and broken responses that HAProxy has seen, by instance.',
+    'Total number of 5xx responses, failed connections and broken responses that the proxy has seen, by instance.',
     ['service', 'id'],
     () =>
       listRoutes().flatMap(({ service, failures }) =>

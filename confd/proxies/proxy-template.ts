@@ -18,6 +18,7 @@ import { describeChallenge } from './common/challenge.ts';
 import type { ProxyOptions } from './common/settings.ts';
 import { INCLUDE_DIR_NAME, TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
 import { listIncludeNames } from './common/sites.ts';
+import { type CountsFile, chooseCountsFile } from './counts-file.ts';
 import { resolveLookupFile, writeLookupFile } from './haproxy/lookup-files.ts';
 import {
   ALL_HOSTS,
@@ -42,6 +43,7 @@ export interface ProxyTarget {
   readonly engine: EngineSetting | undefined;
   /** Undefined in the resource of version 0.4.0, which has no built-in template and no include files. */
   readonly proxy?: ProxyOptions | undefined;
+  readonly countsFile?: string | undefined;
 }
 
 export interface ProxyTemplateSettings {
@@ -76,6 +78,7 @@ export class ProxyTemplate {
   /** Undefined if no checks may run. */
   #checker: CombinationChecker | undefined;
   #refusals: Refusals | undefined;
+  #countsFile: CountsFile = { path: '' };
   #hasOwnTemplate = false;
   #appliesIncludes = true;
   #hasStaleSettings = false;
@@ -107,6 +110,11 @@ export class ProxyTemplate {
   /** Those of the last render. Undefined unless the template applies options. */
   get refusals(): Refusals | undefined {
     return this.#refusals;
+  }
+
+  /** Where the proxy logs requests for counting. Empty if it does not. */
+  get countsFile(): string {
+    return this.#countsFile.path;
   }
 
   /** Whether the last render has to be repeated after {@link checkOptions}. */
@@ -152,7 +160,9 @@ export class ProxyTemplate {
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
     const base = await this.#cache.load(src, engine, builtIn);
     this.#appliesIncludes = !this.#hasOwnTemplate || base.outline().fields.has('Includes');
-    if (base !== this.#loaded?.base || includes !== this.#loaded.includes) {
+    const previousCountsFile = this.countsFile;
+    this.#chooseCountsFile(proxy, base);
+    if (base !== this.#loaded?.base || includes !== this.#loaded.includes || this.countsFile !== previousCountsFile) {
       this.#checker = this.#createChecker(includes);
       this.#loaded = { base, includes, template: this.#bind(base, includes, proxy) };
     }
@@ -211,6 +221,21 @@ export class ProxyTemplate {
     return this.#hasOwnTemplate && sleep(REMOVAL_WAIT_MS).then(exists);
   }
 
+  #chooseCountsFile(proxy: ProxyOptions, template: CompiledTemplate): void {
+    const { log, noop, onOutput } = this.#settings;
+    const isSupported = !this.#hasOwnTemplate || template.outline().fields.has('CountsFile');
+    const { countsFile: configured } = this.#target;
+    // A template without the field may have the directives for a hand-written one.
+    const chosen = isSupported
+      ? chooseCountsFile(proxy, configured, noop || Boolean(onOutput))
+      : { path: configured ?? '' };
+    if (chosen.problem !== undefined && chosen.problem !== this.#countsFile.problem) {
+      const message = 'cannot count the requests, so failing instances go unnoticed; fix this, or set counts_file';
+      log.warn({ reason: chosen.problem }, message);
+    }
+    this.#countsFile = chosen;
+  }
+
   #noteVersion(text: string): void {
     const copy = recognizeCopy(text);
     const version = copy !== undefined && isOutdated(copy) ? copy.version : undefined;
@@ -260,7 +285,8 @@ export class ProxyTemplate {
     const judge = appliesOptions
       ? withoutFaults(PROXIES[settings.name], includes, this.#checker?.judge ?? acceptAll)
       : undefined;
-    const sources = { settings, includes, judge, standalone: settings.standalone, saveTable };
+    const { countsFile } = this;
+    const sources = { settings, includes, judge, standalone: settings.standalone, saveTable, countsFile };
     const https = this.#settings.catalog?.routes.https;
     https?.setProxy({
       httpsPort: settings.httpsPort,

@@ -26,6 +26,8 @@ export interface DataSources {
   readonly standalone: Pick<Standalone, 'runDir' | 'dataDir'> | undefined;
   /** Returns the path of a file with the text. Undefined if the configuration has to be self-contained. */
   readonly saveTable: ((text: string, extension: string) => string) | undefined;
+  /** Where nginx or Caddy logs requests for counting. */
+  readonly countsFile?: string;
   readonly challenge?: ChallengeData | undefined;
   /** Returns the directory from which Caddy loads the certificates, or '' if there are none. */
   readonly exportCertificates?: () => string;
@@ -49,6 +51,7 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
+    countsFile: sources.countsFile ?? '',
     globalInclude: global,
     challenge: sources.challenge ?? false,
     sites,

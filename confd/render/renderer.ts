@@ -344,10 +344,7 @@ export class Renderer {
 
   /** The proxies whose requests can be counted. */
   get proxies(): CountedProxy[] {
-    return [...this.#resourceSets.values()].flatMap(({ set }) => {
-      const socket = set.resource.reload.haproxySocket;
-      return socket === undefined ? [] : { socket, listServices: () => set.usedServices };
-    });
+    return [...this.#resourceSets.values()].flatMap(({ set }) => set.proxies);
   }
 
   get catalog(): ServiceCatalog | undefined {

@@ -12,6 +12,7 @@ import type { Candidate } from '../reload/retries.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
 import { listReadableScopes, type Resource } from '../resources/template-resource.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
+import type { CountedProxy } from '../traffic/traffic-monitor.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import { FileSet, type FileSetSettings } from './file-set.ts';
 import { Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
@@ -179,6 +180,18 @@ export class ResourceSet {
 
   get usedServices(): string[] {
     return this.#units.flatMap((unit) => [...unit.run.usedServices]);
+  }
+
+  /** The proxies whose requests can be counted. */
+  get proxies(): CountedProxy[] {
+    const { haproxySocket: path } = this.resource.reload;
+    const sources = this.#targets.flatMap(({ countSource }) => countSource ?? []);
+    if (path !== undefined) sources.push({ proxy: 'haproxy', path });
+    return sources.map((source) => ({
+      ...source,
+      usesRoutes: this.#units.some(({ run }) => run.usesRoutes),
+      listServices: () => this.usedServices,
+    }));
   }
 
   /** Problems that do not fail a target, such as a proxy's rejected include file. */

@@ -16,6 +16,7 @@ import { FILES_MAX, readFileList, writeFileList } from '../targets/file-list.ts'
 import { enforceMinKeys, enforceRemovalLimit, GuardError } from '../targets/guards.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
+import type { CountSource } from '../traffic/counts.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import { withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
@@ -139,6 +140,13 @@ export class TemplateTargets implements KeyReader {
     const routes = this.#settings.noop ? undefined : this.#routes;
     const report = routes && { ...routes.report, refused: toRefusedRoutes(this.#refusals) };
     return report && (this.#proxyTemplate?.extendReport(report) ?? report);
+  }
+
+  /** Undefined unless nginx or Caddy logs requests for counting. */
+  get countSource(): CountSource | undefined {
+    const { proxy, countsFile } = this.resource;
+    const path = proxy === undefined ? countsFile : this.#proxyTemplate?.countsFile;
+    return path && proxy?.name !== 'haproxy' ? { proxy: proxy?.name ?? 'nginx', path } : undefined;
   }
 
   /** Undefined unless the template uses routes. */

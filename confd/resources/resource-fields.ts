@@ -126,6 +126,13 @@ export const Template = z.object({
   check_cmd: command.optional(),
   check_cmd_timeout: duration.default(30_000),
   output_format: z.string().optional(),
+  counts_file: z
+    .string()
+    .regex(
+      /^(?:\/[\w./@+=,~ -]+|)$/,
+      'must be empty, or an absolute path with only letters, digits, spaces and _./@+=,~-',
+    )
+    .optional(),
   proxy: z.enum(PROXY_NAMES).optional(),
   proxy_http_port: port.default(DEFAULT_PROXY_SETTINGS.httpPort),
   proxy_https_port: port.default(DEFAULT_PROXY_SETTINGS.httpsPort),

@@ -68,6 +68,8 @@ export interface TemplateResource {
   readonly outputFormat: Format | undefined;
   readonly checkCommand: Command | undefined;
   readonly checkTimeoutMs: number;
+  /** Where nginx or Caddy logs requests for counting. Empty turns off a built-in template's default. */
+  readonly countsFile?: string | undefined;
   /** Set if the built-in template of this proxy applies while `src` does not exist. */
   readonly proxy?: ProxyOptions | undefined;
 }
@@ -379,6 +381,7 @@ class ResourceFile {
       outputFormat: this.#parseOutputFormat(fields.output_format),
       checkCommand: fields.check_cmd,
       checkTimeoutMs: fields.check_cmd_timeout,
+      countsFile: fields.counts_file,
       proxy: fields.proxy && {
         name: fields.proxy,
         httpPort: fields.proxy_http_port,

@@ -1,4 +1,5 @@
 /** Finds the service and the instances behind a proxy's backend. */
+import { groupBy } from '../../model/grouping.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { canonicalizeAddress } from '../../model/routes/address-class.ts';
 import type { Claim, RoutedInstance } from '../../model/routes/claims.ts';
@@ -19,16 +20,28 @@ export interface KnownBackend {
   /** The host and path of a declared route, or else the backend's name. */
   readonly route: string;
   readonly service: string;
+  readonly isSticky: boolean;
   /** Those that are meant to receive requests, by endpoint. */
   readonly instances: ReadonlyMap<string, KnownInstance>;
 }
+
+type Claims = ReadonlyMap<string, Claim>;
 
 export interface TrafficCatalog {
   readonly routes: { readonly table: RouteTable | undefined };
   select(name: string): CatalogInstance[];
 }
 
-const claimsByTable = new WeakMap<RouteTable, ReadonlyMap<string, Claim>>();
+/** The routes of each table, by each way of naming them. */
+const claimsByTable = { backend: new WeakMap<RouteTable, Claims>(), route: new WeakMap<RouteTable, Claims>() };
+
+/** HAProxy reports the name of a route's backend, and the other proxies its host and path. */
+function indexClaims(table: RouteTable, naming: keyof typeof claimsByTable): Claims {
+  const format = naming === 'backend' ? formatUpstreamName : formatRouteKey;
+  const claims = claimsByTable[naming].get(table) ?? new Map(table.routes.map((claim) => [format(claim.route), claim]));
+  claimsByTable[naming].set(table, claims);
+  return claims;
+}
 
 /** A held instance has its own report. */
 function indexInstances(
@@ -45,34 +58,43 @@ function indexInstances(
 
 /** Valid for one tick. */
 export class BackendIndex {
-  readonly #claims: ReadonlyMap<string, Claim> | undefined;
+  readonly #claims: Claims | undefined;
   readonly #listInstances: () => [string, KnownInstance][];
   #byEndpoint: ReadonlyMap<string, KnownInstance> | undefined;
+  #byService: ReadonlyMap<string, readonly [string, KnownInstance][]> | undefined;
 
   /** `listServices` returns the services that the proxy's templates have read. */
-  constructor(catalog: TrafficCatalog, listServices: () => readonly string[]) {
+  constructor(catalog: TrafficCatalog, naming: keyof typeof claimsByTable, listServices: () => readonly string[]) {
     const { table } = catalog.routes;
-    if (table !== undefined && !claimsByTable.has(table))
-      claimsByTable.set(table, new Map(table.routes.map((claim) => [formatUpstreamName(claim.route), claim])));
-    this.#claims = table && claimsByTable.get(table);
+    this.#claims = table && indexClaims(table, naming);
     this.#listInstances = () => listServices().flatMap((name) => indexInstances(name, catalog.select(name)));
   }
 
-  /** Returns undefined if none of `endpoints` belongs to a known instance. */
-  find(backend: string, endpoints: Iterable<string>): KnownBackend | undefined {
+  findService(endpoint: string): string | undefined {
+    return endpoint === '' ? undefined : this.#instances.get(endpoint)?.service;
+  }
+
+  /** Returns undefined if none of `endpoints` belongs to a known instance. `lastService` applies to an idle backend. */
+  find(backend: string, endpoints: Iterable<string>, lastService?: string): KnownBackend | undefined {
     const claim = this.#claims?.get(backend);
     if (claim !== undefined) {
       const { route, service, usable } = claim;
-      return { route: formatRouteKey(route), service, instances: new Map(indexInstances(service, usable)) };
+      const isSticky = route.options?.sticky ?? false;
+      return { route: formatRouteKey(route), service, isSticky, instances: new Map(indexInstances(service, usable)) };
     }
-    const known = [...endpoints].flatMap((endpoint) => {
-      this.#byEndpoint ??= new Map(this.#listInstances());
-      const instance = this.#byEndpoint.get(endpoint);
-      return instance === undefined ? [] : [[endpoint, instance] as const];
-    });
     // Only the instances of one service are comparable.
-    const [service] = known.map(([, instance]) => instance.service).sort();
-    if (service === undefined) return undefined;
-    return { route: backend, service, instances: new Map(known.filter(([, each]) => each.service === service)) };
+    const [service = lastService] = [...endpoints].flatMap((endpoint) => this.findService(endpoint) ?? []).sort();
+    return service === undefined ? undefined : this.#describeService(backend, service);
+  }
+
+  get #instances(): ReadonlyMap<string, KnownInstance> {
+    this.#byEndpoint ??= new Map(this.#listInstances());
+    return this.#byEndpoint;
+  }
+
+  #describeService(route: string, service: string): KnownBackend | undefined {
+    this.#byService ??= groupBy([...this.#instances], ([, instance]) => instance.service);
+    const instances = this.#byService.get(service);
+    return instances && { route, service, isSticky: false, instances: new Map(instances) };
   }
 }

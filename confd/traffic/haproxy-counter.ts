@@ -14,6 +14,7 @@ const COLUMNS = [...STATUS_CLASSES.map((name) => `hrsp_${name}` as const), ...ER
 type Counters = Readonly<Record<(typeof COLUMNS)[number], number>>;
 
 export class HaproxyCounter implements RequestCounter {
+  readonly listsIdle = true;
   readonly #socket: string;
   /** The rows are keyed by backend and server. */
   #last: { readonly pid: string | undefined; readonly rows: ReadonlyMap<string, Counters> } | undefined;

@@ -2,23 +2,34 @@
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { ProblemLog } from '../../lib/host/problem-log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import { describeFinding } from '../../model/traffic/finding-text.ts';
 import type { Finding } from '../../model/traffic/records.ts';
 import { type ObservedInstance, RouteWatch } from '../../model/traffic/route-watch.ts';
 import { BackendIndex, type KnownBackend, type TrafficCatalog } from './backend-index.ts';
-import { type BackendCounts, type RequestCounter, STATUS_CLASSES } from './counts.ts';
+import {
+  type BackendCounts,
+  type CountSource,
+  NO_ATTEMPTS,
+  NO_RESPONSES,
+  type RequestCounter,
+  STATUS_CLASSES,
+} from './counts.ts';
 import { HaproxyCounter } from './haproxy-counter.ts';
+import { LogCounter } from './log-counter.ts';
 
 const TICK_MS = 1_000;
 /** With thousands of routes, ticks grow longer, so that counting takes at most this share of the time. */
 const BUSY_SHARE_MAX = 0.05;
 const TICK_MS_MAX = 10_000;
+/** The counts of a tick that is this late are dropped, because a backlog would outweigh all other ticks. */
+const LATE_MS_MAX = 3_000;
+const IDLE: BackendCounts = { responses: NO_RESPONSES, servers: new Map() };
 /** A proxy is unreachable for a moment when it starts. */
 const REPORTED_FAILURES = 30;
 
-export interface CountedProxy {
-  /** HAProxy's runtime socket. */
-  readonly socket: string;
+export interface CountedProxy extends CountSource {
+  readonly usesRoutes: boolean;
   readonly listServices: () => readonly string[];
 }
 
@@ -29,12 +40,22 @@ export interface TrafficSource {
 
 export type ServiceFinding = Omit<Finding, 'node'> & { readonly service: string };
 
+export interface TrafficListener {
+  /** Called when a finding begins or ends. */
+  updateFindings(findings: readonly ServiceFinding[]): void;
+  /** Called when the services change whose requests are counted. */
+  updateCounted(services: ReadonlySet<string>): void;
+}
+
 /** A backend that has had requests or an unreachable server. */
 export interface WatchedRoute extends Pick<KnownBackend, 'route' | 'service'> {
+  isSticky: boolean;
   readonly watch: RouteWatch;
   /** Since the renderer started. */
   readonly responses: Record<(typeof STATUS_CLASSES)[number], number>;
-  /** The same, by the ID of each current instance. */
+  /** The summed durations of those responses. Zero if the proxy does not provide them. */
+  seconds: number;
+  /** Since the renderer started, by the ID of each current instance. */
   failures: ReadonlyMap<string, number>;
 }
 
@@ -43,23 +64,26 @@ interface ProxyState {
   /** By backend. */
   routes: ReadonlyMap<string, WatchedRoute>;
   failures: number;
+  /** When the last read succeeded. Undefined before that, and once a failure has been reported. */
+  readAtMs: number | undefined;
 }
 
 export class TrafficMonitor {
   readonly #source: TrafficSource;
   readonly #log: Logger;
-  readonly #onFindings: (findings: readonly ServiceFinding[]) => void;
+  readonly #listener: TrafficListener | undefined;
   readonly #problemLog: ProblemLog<{ service: string; route: string; problem: string }>;
   readonly #task = new ScheduledTask(() => this.#tick(), { unref: true });
-  /** By socket. */
+  /** By path. */
   #proxies: ReadonlyMap<string, ProxyState> = new Map();
   #findings: readonly ServiceFinding[] = [];
+  #counted: ReadonlySet<string> = new Set();
+  #delayMs = TICK_MS;
 
-  /** `onFindings` is called when one begins or ends. */
-  constructor(source: TrafficSource, log: Logger, onFindings: (findings: readonly ServiceFinding[]) => void) {
+  constructor(source: TrafficSource, log: Logger, listener: TrafficListener | undefined) {
     this.#source = source;
     this.#log = log;
-    this.#onFindings = onFindings;
+    this.#listener = listener;
     this.#problemLog = new ProblemLog(log, 'requests are failing');
     this.#task.runIn(TICK_MS);
   }
@@ -72,62 +96,75 @@ export class TrafficMonitor {
     return this.#findings;
   }
 
-  close(): Promise<void> {
-    return this.#task.close();
+  async close(): Promise<void> {
+    await this.#task.close();
+    for (const { counter } of this.#proxies.values()) counter.close?.();
   }
 
   async #tick(): Promise<void> {
     const [startMs, startUsage] = [performance.now(), process.cpuUsage()];
     const { proxies, catalog } = this.#source;
     const states = new Map<string, ProxyState>();
-    for (const { socket } of proxies) {
-      if (catalog === undefined || states.has(socket)) continue;
-      const state = this.#proxies.get(socket) ?? {
-        counter: new HaproxyCounter(socket),
+    for (const { proxy, path } of proxies) {
+      if (catalog === undefined || states.has(path)) continue;
+      const state = this.#proxies.get(path) ?? {
+        counter: proxy === 'haproxy' ? new HaproxyCounter(path) : new LogCounter(proxy, path),
         routes: new Map(),
         failures: 0,
+        readAtMs: undefined,
       };
-      const listServices = () => proxies.flatMap((each) => (each.socket === socket ? each.listServices() : []));
-      states.set(socket, state);
-      await this.#count(state, () => new BackendIndex(catalog, listServices));
+      const listServices = () => proxies.flatMap((each) => (each.path === path ? each.listServices() : []));
+      states.set(path, state);
+      await this.#count(state, new BackendIndex(catalog, proxy === 'haproxy' ? 'backend' : 'route', listServices));
     }
+    for (const [path, { counter }] of this.#proxies) if (!states.has(path)) counter.close?.();
     this.#proxies = states;
     this.#updateFindings();
+    this.#updateCounted(proxies, catalog);
     const elapsedMs = performance.now() - startMs;
     // Waiting costs nothing, and must not delay the findings on an overloaded host.
     const { user, system } = process.cpuUsage(startUsage);
     const busyMs = Math.min(elapsedMs, (user + system) / 1_000);
-    this.#task.runIn(Math.min(Math.max(TICK_MS - elapsedMs, busyMs / BUSY_SHARE_MAX), TICK_MS_MAX));
+    this.#delayMs = Math.min(Math.max(TICK_MS - elapsedMs, busyMs / BUSY_SHARE_MAX), TICK_MS_MAX);
+    this.#task.runIn(this.#delayMs);
   }
 
-  async #count(state: ProxyState, createIndex: () => BackendIndex): Promise<void> {
+  async #count(state: ProxyState, index: BackendIndex): Promise<void> {
+    const { counter, routes, readAtMs } = state;
     try {
-      const backends = await state.counter.read();
-      const index = createIndex();
-      const routes = new Map<string, WatchedRoute>();
-      for (const [backend, counts] of backends) {
-        const previous = state.routes.get(backend);
-        const known = previous || isActive(counts) ? index.find(backend, counts.servers.keys()) : undefined;
-        if (known !== undefined) routes.set(backend, record(previous, known, counts));
-      }
-      [state.routes, state.failures] = [routes, 0];
+      const backends = await counter.read((endpoint) => index.findService(endpoint));
+      [state.failures, state.readAtMs] = [0, performance.now()];
+      if (readAtMs !== undefined && state.readAtMs - readAtMs > this.#delayMs + LATE_MS_MAX) return;
+      state.routes = recordBackends(routes, backends, index, counter.listsIdle);
     } catch (error) {
       if (++state.failures !== REPORTED_FAILURES) return;
       this.#log.warn({ reason: toErrorMessage(error) }, 'cannot count the requests; failing instances go unnoticed');
-      state.routes = new Map();
+      [state.routes, state.readAtMs] = [new Map(), undefined];
     }
   }
 
+  #updateCounted(proxies: readonly CountedProxy[], catalog: TrafficCatalog | undefined): void {
+    const listServices = ({ path, usesRoutes, listServices }: CountedProxy): readonly string[] => {
+      if (catalog === undefined || this.#proxies.get(path)?.readAtMs === undefined) return [];
+      if (usesRoutes) return catalog.routes.table?.routes.map(({ service }) => service) ?? [];
+      return listServices().filter((name) => name !== ALL_SERVICES);
+    };
+    const counted = new Set(proxies.flatMap(listServices));
+    if (counted.size === this.#counted.size && [...counted].every((name) => this.#counted.has(name))) return;
+    this.#counted = counted;
+    this.#listener?.updateCounted(counted);
+  }
+
   #updateFindings(): void {
-    const findings = this.routes.flatMap(({ route, service, watch }) =>
-      watch.observations.map((observation) => ({ ...observation, route, service })),
+    const findings = this.routes.flatMap(({ route, service, isSticky, watch }) =>
+      watch.observations.map((observation) => ({ ...observation, route, service, ...(isSticky && { isSticky }) })),
     );
     if (JSON.stringify(findings) === JSON.stringify(this.#findings)) return;
     this.#findings = findings;
     this.#problemLog.update(
       findings.map((each) => ({ service: each.service, route: each.route, problem: describeFinding(each) })),
     );
-    this.#onFindings(findings);
+    this.#listener?.updateFindings(findings);
   }
 }
 
@@ -137,23 +174,54 @@ const countResponses = ({ responses }: BackendCounts): number =>
 const isActive = (counts: BackendCounts): boolean =>
   countResponses(counts) > 0 || [...counts.servers.values()].some(({ isUnreachable }) => isUnreachable);
 
-function record(previous: WatchedRoute | undefined, known: KnownBackend, counts: BackendCounts): WatchedRoute {
-  const { route, service } = known;
-  const responses = { '1xx': 0, '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 };
-  const watched =
+function recordBackends(
+  watched: ReadonlyMap<string, WatchedRoute>,
+  backends: ReadonlyMap<string, BackendCounts>,
+  index: BackendIndex,
+  listsIdle: boolean,
+): Map<string, WatchedRoute> {
+  const routes = new Map<string, WatchedRoute>();
+  for (const backend of listsIdle ? backends.keys() : new Set([...watched.keys(), ...backends.keys()])) {
+    const [previous, counts] = [watched.get(backend), backends.get(backend) ?? IDLE];
+    if (previous === undefined && !isActive(counts)) continue;
+    const known = index.find(backend, counts.servers.keys(), listsIdle ? undefined : previous?.service);
+    if (known !== undefined) routes.set(backend, record(previous, known, counts, listsIdle));
+  }
+  return routes;
+}
+
+function record(
+  previous: WatchedRoute | undefined,
+  known: KnownBackend,
+  counts: BackendCounts,
+  listsIdle: boolean,
+): WatchedRoute {
+  const { route, service, isSticky } = known;
+  const { seconds = 0, scale = 1 } = counts;
+  const watched: WatchedRoute =
     previous?.service === service
       ? previous
-      : { route, service, watch: new RouteWatch(), responses, failures: new Map() };
+      : {
+          route,
+          service,
+          isSticky,
+          watch: new RouteWatch(),
+          responses: { ...NO_RESPONSES },
+          seconds: 0,
+          failures: new Map(),
+        };
   const instances = [...known.instances].flatMap(([endpoint, { id, incarnation }]): ObservedInstance | [] => {
-    const attempts = counts.servers.get(endpoint);
+    const attempts = counts.servers.get(endpoint) ?? (listsIdle ? undefined : NO_ATTEMPTS);
     return attempts === undefined ? [] : { ...attempts, id, endpoint, incarnation };
   });
+  watched.isSticky = isSticky;
   watched.watch.record({ requests: countResponses(counts), failures: counts.responses['5xx'] }, instances, Date.now());
-  for (const name of STATUS_CLASSES) watched.responses[name] += counts.responses[name];
+  for (const name of STATUS_CLASSES) watched.responses[name] += Math.round(counts.responses[name] * scale);
+  watched.seconds += seconds * scale;
   watched.failures = new Map(
     instances.map(({ id, failures: { status, connection, response } }) => [
       id,
-      (watched.failures.get(id) ?? 0) + status + connection + response,
+      (watched.failures.get(id) ?? 0) + Math.round((status + connection + response) * scale),
     ]),
   );
   return watched;

@@ -10,9 +10,9 @@ import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RouteTable } from '../../model/routes/table.ts';
-import { formatFindingPrefix, formatTrafficKey, TRAFFIC_PREFIX } from '../../model/traffic/records.ts';
+import { formatFindingPrefix, formatTrafficKey, type ServiceRoutes, TRAFFIC_PREFIX } from '../../model/traffic/records.ts';
 import { buildVerdicts } from './route-verdicts.ts';
-import type { ServiceFinding } from './traffic-monitor.ts';
+import type { ServiceFinding, TrafficListener } from './traffic-monitor.ts';
 
 export const FINDINGS_MAX = 1_000;
 const LEASE_SECONDS = 30;
@@ -69,13 +69,14 @@ export interface Reporter {
   readonly log: Logger;
 }
 
-export class TrafficReports {
+export class TrafficReports implements TrafficListener {
   readonly #reporter: Reporter;
   readonly #findings: RecordSet;
   readonly #routes: RecordSet;
   readonly #updater = new ScheduledTask(() => this.#publishRoutes(), { unref: true });
   #readTable: () => RouteTable | undefined = () => undefined;
   #latest: { readonly table: RouteTable; readonly templates: readonly PublishedTemplate[] } | undefined;
+  #counted: ReadonlySet<string> = new Set();
   #serviceCount = 0;
   #hasWarned = false;
 
@@ -97,6 +98,11 @@ export class TrafficReports {
     this.#updater.runIn(this.#serviceCount * DELAY_MS_PER_SERVICE);
   }
 
+  updateCounted(services: ReadonlySet<string>): void {
+    this.#counted = services;
+    this.#updater.runIn(this.#serviceCount * DELAY_MS_PER_SERVICE);
+  }
+
   updateFindings(findings: readonly ServiceFinding[]): void {
     const { node, identity } = this.#reporter;
     this.#findings.update(
@@ -115,8 +121,11 @@ export class TrafficReports {
 
   #publishRoutes(): void {
     const { node, identity } = this.#reporter;
-    const { table, templates } = this.#latest!;
-    const verdicts = buildVerdicts(node, table, templates);
+    const latest = this.#latest;
+    const verdicts = latest ? buildVerdicts(node, latest.table, latest.templates) : new Map<string, ServiceRoutes>();
+    // A service behind a hand-written template has no routes.
+    for (const service of this.#counted)
+      verdicts.set(service, { node, routes: [], ...verdicts.get(service), isCounted: true });
     const name = digest([node, identity]);
     this.#serviceCount = verdicts.size;
     this.#routes.update([...verdicts].map(([service, routes]) => [formatTrafficKey(service, 'routes', name), routes]));

@@ -187,6 +187,11 @@ const template: Fields<typeof shape> = {
     description: 'The absolute path of the CA certificates that verify the instances of `:https` routes, or `none`.',
   },
   proxy_max_timeout: { type: 'duration', default: '24h', description: "The limit on a route's `:timeout`." },
+  counts_file: {
+    type: 'string',
+    description: `The file to which nginx or Caddy logs requests for [counting](../traffic.md#counting). With \`proxy\`, it
+      replaces the default, and \`""\` turns counting off.`,
+  },
   create_dest_dirs: { type: 'boolean', default: true, description: 'Creates missing destination directories.' },
   backup: {
     type: 'boolean or integer',

@@ -107,7 +107,9 @@ const UNREAD_SERVICES: RouteDoubt = {
 export function buildRouteStatuses(sources: RouteSources, only?: string): RouteStatus[] {
   const renderers = listRouteRenderers(sources.files, sources.nodes, sources.hasAllFiles);
   const isComplete = sources.hasAllServices && sources.hasAllFiles;
-  const verdicts = groupBy(isComplete ? [] : (sources.verdicts ?? []), ({ service }) => service);
+  // A record without routes only says that a hand-written proxy counts the service's requests.
+  const routed = isComplete ? [] : (sources.verdicts ?? []).filter(({ routes }) => routes.length > 0);
+  const verdicts = groupBy(routed, ({ service }) => service);
   const computed = groupBy(collectFindings(sources, renderers, only), ({ service }) => service);
   const all = [...computed].flatMap(([service, own]) => {
     const reported = verdicts.get(service);

@@ -55,6 +55,7 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration in the load balancing 
       text
         .replace(/\/etc\/(?:nginx\/nginx.conf|haproxy\/haproxy.cfg)/, config)
         .replace('/run/haproxy/admin.sock', fixture.outPath('admin.sock'))
+        .replaceAll('/var/log/nginx', fixture.outPath(''))
         .replace('/run/nginx.pid', fixture.outPath('nginx.pid'))
         .replace('"nginx -t', `"${program} -p OUT -e OUT/error.log -g 'pid check.pid;' -t`)
         .replace('"haproxy -c', `"${program} -c`)

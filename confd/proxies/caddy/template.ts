@@ -14,6 +14,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { formatCountsLogger, formatUserIdFields } from './counting.ts';
 import { LOCAL_HOST } from './https-hosts.ts';
 
 /**
@@ -118,11 +119,14 @@ function formatRedirect({ redirectsToHttps, trustedProxies, httpPort, httpsPort 
 export function formatCaddyTemplate(options: TemplateOptions): string {
   const { httpPort, httpsPort, hasAccessLog, oldWorkerTimeoutMs, build } = options;
   const since = (version: string, text: string): string => (isAtLeast(build, version) ? text : '');
-  const logsFields = hasAccessLog && isAtLeast(build, '2.8');
+  const ifLogging = (text: string): string => (hasAccessLog ? text : `{{if $counts}}${text}{{end}}`);
   const isTrusting = options.trustedProxies.length > 0;
   const trustPool = isAtLeast(build, '2.8') ? 'tls_trust_pool file' : 'tls_trusted_ca_certs';
-  const skipProbes = `${logsFields ? 'log_skip' : 'skip_log'} @probe`;
+  const skipProbes = `${isAtLeast(build, '2.8') ? 'log_skip' : 'skip_log'} @probe`;
+  const logFields =
+    '\n\t\tlog_append route {http.vars.route}\n\t\tlog_append instance {http.reverse_proxy.upstream.hostport}';
   return `${HEADER}
+{{- $counts := .CountsFile}}
 {
 {{- with .RunDir}}
 	admin "unix/{{.}}/admin.sock"
@@ -133,7 +137,7 @@ export function formatCaddyTemplate(options: TemplateOptions): string {
 	http_port ${httpPort}
 	https_port ${httpsPort}
 	auto_https disable_redirects
-	skip_install_trust${formatGlobalOptions(options)}
+	skip_install_trust${formatCountsLogger(options)}${formatGlobalOptions(options)}
 }
 
 {{/* Caddy obtains a certificate for each host in this list, unless one is loaded. */ -}}
@@ -142,7 +146,7 @@ http://
 https://{{.}}{{end}}{{else}}
 {{- range routes}}{{$host := .Host}}{{if ${IS_ELIGIBLE}}}
 {{- range .Routes}}{{if not .Inherited}},
-https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? '\n\tlog' : ''}${CERTIFICATES}
+https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} { {{- ""}}${ifLogging('\n\tlog')}${CERTIFICATES}
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@bad_host not header_regexp Host (?i)${VALID_HOST}
 	@loop header_regexp Cdn-Loop ${LOOP}
@@ -158,7 +162,7 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} {${hasAccessLog ? 
 		remote_ip 127.0.0.1
 		header ${PROBE_HEADER} *
 	}
-	route {${hasAccessLog ? `\n\t\t${skipProbes}` : ''}${logsFields ? '\n\t\tlog_append route {http.vars.route}\n\t\tlog_append instance {http.reverse_proxy.upstream.hostport}' : ''}
+	route { {{- ""}}${ifLogging(`\n\t\t${skipProbes}${since('2.8', logFields)}`)}${formatUserIdFields(options)}
 		respond @dot_segment "Bad Request" 400
 		respond @bad_host "Bad Request" 400
 		respond @loop "Loop Detected" 508${CHALLENGE}
@@ -198,7 +202,7 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 {{- /* The route matched the decoded path with its slashes merged. The raw path must match too. */}}
 				@ambiguous not vars_regexp {http.request.uri} ^{{.Pattern}}(/|[?]|$)
 				respond @ambiguous "Bad Request" 400
-{{- end}}${logsFields ? '\n\t\t\t\tvars route {{if $}}{{.Name}}{{else}}{{$host}}{{.Path}}{{end}}' : ''}${isAtLeast(build, '2.11.2') ? '' : READ_SMALL_BODY}
+{{- end}}${ifLogging('\n\t\t\t\tvars route {{if $}}{{.Name}}{{else}}{{$host}}{{.Path}}{{end}}')}${isAtLeast(build, '2.11.2') ? '' : READ_SMALL_BODY}
 {{- with $options}}{{range .Includes}}
 				route {
 {{.}}
@@ -258,7 +262,7 @@ health checks, because errors on one URL would count against every instance.
 {{- end}}
 		respond "Not Found" 404
 	}
-	handle_errors {${logsFields ? '\n\t\tlog_append error {http.error.message}' : ''}
+	handle_errors { {{- ""}}${since('2.8', ifLogging('\n\t\tlog_append error {http.error.message}'))}
 		respond "{http.error.status_text}"
 	}
 }

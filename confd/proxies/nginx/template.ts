@@ -21,6 +21,10 @@ import { formatBuffering, formatRetryCondition, REQUEST_HEADERS } from './direct
 
 const CONNECTIONS_PER_WORKER = 8_192;
 
+/** confd/traffic/nginx-lines.ts parses this. */
+const COUNTS_FORMAT =
+  '$roster_route|$status|$request_time|$upstream_addr|$upstream_status|$upstream_bytes_sent|$upstream_header_time';
+
 /** nginx rejects a second directive of the same name, so each of these is omitted if an include file sets it. */
 const DEFAULTS = [
   'large_client_header_buffers 4 16k',
@@ -136,15 +140,23 @@ ${formatMainStart(options)}
 {{- $groups := or .Groups routes}}
 
 {{- define "guards"}}
-  access_log ${hasAccessLog ? accessLog : 'off'};
+  ${hasAccessLog ? `access_log ${accessLog};` : '{{if not .CountsFile}}access_log off;{{end}}'}
+{{- with .CountsFile}}
+  access_log "{{.}}" roster_route_counts buffer=64k flush=200ms if=$roster_counted;
+{{- end}}
   uninitialized_variable_warn off;
 {{- /* Subrequests and internal redirects share the request's variables, so they cannot be routed. */}}
   if ($roster_location) { set $roster_internal 1; break; }
   set $roster_location @404;
   set $roster_logged 1;
+{{- with .CountsFile}}
+{{- /* The renderer creates these files while it reads the log, so the log cannot grow without it. */}}
+  if ($msec ~ "^(?<roster_key>[0-9]+)[0-9][.]") { set $roster_counted 0; }
+  if (-f "{{.}}.$roster_key") { set $roster_counted 1; }
+{{- end}}
   set $roster_scheme $scheme;${formatForwarding(options)}
   set $roster_key "$request_method $remote_addr $http_${PROBE_HEADER.toLowerCase().replaceAll('-', '_')}";
-  if ($roster_key = "OPTIONS 127.0.0.1 1") { set $roster_logged 0; set $roster_probe @$roster_site; }
+  if ($roster_key = "OPTIONS 127.0.0.1 1") { set $roster_logged 0; set $roster_counted 0; set $roster_probe @$roster_site; }
   if ($host !~ "${VALID_HOST}") { return 400; }
   if ($http_host !~* "${VALID_HOST}") { return 400; }
   if ($request_uri ~* "^[^?]*${DOT_SEGMENT}(/|%2f|[?#]|$)") { return 400; }
@@ -175,6 +187,9 @@ ${formatMainStart(options)}
 
 log_format roster '$remote_addr - $remote_user [$time_local] "$request" $status $body_bytes_sent "$http_referer" "$http_user_agent" '
                   'host="$host" route="$roster_route" instance="$upstream_addr" duration=$request_time';${formatTrustedPeers(options)}
+{{- if .CountsFile}}
+log_format roster_route_counts '${COUNTS_FORMAT}';
+{{- end}}
 {{with .GlobalInclude}}
 {{.}}
 {{end}}

@@ -78,6 +78,7 @@ async function startProxy(fleet: Fleet, nginx: string, context: TestContext): Pr
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${home};`);
   const template = /```go\n(events[^`]+)```/
     .exec(page)![1]!
+    .replaceAll('/var/log/nginx', home)
     .replace('listen 80', `listen 127.0.0.1:${port}`)
     .replace('http {', `http { access_log off; ${paths.join(' ')}`);
   fleet.write('proxy/templates/nginx.tmpl', `daemon off; pid ${home}/pid; error_log ${home}/error.log;\n${template}`);

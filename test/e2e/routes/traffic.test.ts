@@ -1,23 +1,26 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { sleep } from '../../../lib/host/wait.ts';
 import { describeFinding } from '../../../model/traffic/finding-text.ts';
 import { type Finding, parseTrafficRecord, TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
+import { findBlockAfter, readPage } from '../../docs/pages.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { enableTokens } from '../../support/tokens.ts';
 import { Balancer, until } from './balancer.ts';
 import { type Build, selectBuilds } from './builds.ts';
 
-async function open({ program }: Build, context: TestContext): Promise<Balancer> {
+const TEMP_PATHS = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
+
+async function open({ proxy, program }: Build, context: TestContext): Promise<Balancer> {
   if (program === undefined) context.skip();
-  const balancer = new Balancer('haproxy', program, 'lb');
+  const balancer = new Balancer(proxy, program, 'lb');
   context.onTestFinished(() => balancer.close());
   await balancer.open();
   return balancer;
@@ -58,9 +61,19 @@ async function readFindings({ client }: Balancer): Promise<Record<string, Findin
   return Object.fromEntries(entries);
 }
 
-const builds = selectBuilds(['haproxy']).filter(([, { proxy }]) => proxy === 'haproxy');
+/** Keyed by service. */
+async function readCounted({ client }: Balancer): Promise<Record<string, unknown>> {
+  const { kvs } = await client.getPrefix(TRAFFIC_PREFIX);
+  const records = kvs.map(({ key, value }) => parseTrafficRecord(key, Buffer.from(value).toString())!);
+  return Object.fromEntries(
+    records.flatMap((each) => (each.kind === 'routes' ? [[each.service, each.isCounted]] : [])),
+  );
+}
 
-describe.concurrent.for(builds)('real requests through %s', ([, build]) => {
+const builds = selectBuilds(['haproxy', 'nginx', 'caddy', 'caddy-newest']);
+const only = (...proxies: Build['proxy'][]) => builds.filter(([, { proxy }]) => proxies.includes(proxy));
+
+describe.for(builds)('real requests through %s', { concurrent: true }, ([, build]) => {
   it('single out the instances and routes that fail, until they recover', async (context) => {
     const balancer = await open(build, context);
     let [isBroken, count, canceled, cancellation] = [true, 0, 0, new AbortController()];
@@ -76,53 +89,114 @@ describe.concurrent.for(builds)('real requests through %s', ([, build]) => {
       'blog/1': (_, response) => response.writeHead(isBroken ? 503 : 200).end('{}'),
     };
     for (const [key, handler] of Object.entries(behaviors))
-      await balancer.register(key, [`${key.split('/')[0]}.test`], { port: await listen(handler, context) });
+      await balancer.register(key, [`${key.split('/')[0]}.test${key === 'blog/1' ? ':sticky' : ''}`], {
+        port: await listen(handler, context),
+      });
     for (const name of ['shop', 'api', 'docs']) await balancer.register(`${name}/good`, [`${name}.test`]);
     await balancer.register('api/other', ['api.test'], { port: await balancer.listen('api') });
     await balancer.register('idle/1', ['idle.test'], { port: await freePort() });
+    await balancer.register('cart/gone', ['cart.test/api'], { port: await freePort() });
+    await balancer.register('cart/good', ['cart.test/api']);
     await balancer.register('slow/1', ['slow.test:timeout=1s'], { port: await listen(() => {}, context) });
     const listenPort = await freePort();
     await balancer.start([`--listen=127.0.0.1:${listenPort}`]);
+    repeat(() => balancer.ask('cart.test', '/api'), context);
     for (const name of ['shop', 'api', 'docs', 'blog', 'slow']) repeat(() => balancer.ask(`${name}.test`), context);
     repeat(() => {
       cancellation = new AbortController();
       return balancer.ask('left.test', '/', { signal: cancellation.signal });
     }, context);
 
+    const expected: Record<string, RegExp> = {
+      'api/drops': /^drops at 127.0.0.1:\d+ failed 100% .*dropped.*other instances failed 0%$/,
+      'blog/': /^100% of the requests failed \(\d+ of \d+, mostly 5xx responses\)$/,
+      'shop/errors': /^errors at 127.0.0.1:\d+ failed [45]\d% of its requests/,
+      'slow/': /^100% of the requests failed .*mostly dropped or timed-out responses/,
+      // Only HAProxy checks the instances itself, and Caddy does not report the attempts that it has retried.
+      ...(build.proxy === 'haproxy' && {
+        'idle/': /^the proxy cannot connect to any instance/,
+        'cart/gone': /connect/,
+      }),
+      ...(build.proxy === 'nginx' && { 'cart/gone': /^gone at .* failed 100% .*mostly failed connections/ }),
+    };
     const findings = await until(async () => {
       const all = await readFindings(balancer);
-      expect(Object.keys(all).sort()).toEqual(['api/drops', 'blog/', 'idle/', 'shop/errors', 'slow/']);
+      expect(Object.keys(all).sort()).toEqual(Object.keys(expected).sort());
       expect(canceled).toBeGreaterThan(20);
       return all;
     }, 250);
-    expect(
-      Object.keys(findings)
-        .sort()
-        .map((key) => describeFinding(findings[key]!)),
-    ).toEqual([
-      expect.stringMatching(/^drops at 127.0.0.1:\d+ failed 100% .*dropped.*other instances failed 0%$/),
-      expect.stringMatching(/^100% of the requests failed \(\d+ of \d+, mostly 5xx responses\)$/),
-      expect.stringMatching(/^the proxy cannot connect to any instance/),
-      expect.stringMatching(/^errors at 127.0.0.1:\d+ failed [45]\d% of its requests/),
-      expect.stringMatching(/^100% of the requests failed .*mostly dropped or timed-out responses/),
-    ]);
+    for (const [key, pattern] of Object.entries(expected)) expect(describeFinding(findings[key]!)).toMatch(pattern);
+    expect(Object.keys(findings).filter((key) => findings[key]!.isSticky)).toEqual(['blog/']);
+    expect(findings['blog/']!.endpoints).toHaveLength(1);
+    expect(await readCounted(balancer)).toMatchObject({ shop: true, idle: true });
     const metrics = await (await fetch(`http://127.0.0.1:${listenPort}/metrics`)).text();
     expect(metrics).toMatch(/^roster_confd_route_responses_total{service="docs",route="docs.test",class="4xx"} \d/m);
     expect(metrics).toMatch(/^roster_confd_instance_failures_total{service="shop",id="errors"} \d/m);
-    expect(metrics).toContain('roster_confd_traffic_findings{kind="route"} 3');
+    expect(metrics).toContain(`roster_confd_traffic_findings{kind="route"} ${'idle/' in expected ? 3 : 2}`);
+    const seconds = /^roster_confd_route_response_seconds_total{service="slow",route="slow.test"} [1-9]/m;
+    expect(seconds.test(metrics)).toBe(build.proxy !== 'haproxy');
     expect(metrics).not.toMatch(/failures_total{service="(?:docs|left)"|service="left".*5xx/);
 
     // A reload resets HAProxy's counters, and must neither end nor rewrite a finding that rests on requests.
-    await balancer.client.delete('/catalog/idle/1');
+    for (const key of ['idle/1', 'cart/gone']) await balancer.client.delete(`/catalog/${key}`);
     await balancer.register('new/1', ['new.test']);
     await balancer.applied();
-    await until(async () => expect(await readFindings(balancer)).toEqual({ ...findings, 'idle/': undefined }), 250);
+    await until(
+      async () =>
+        expect(await readFindings(balancer)).toEqual({ ...findings, 'idle/': undefined, 'cart/gone': undefined }),
+      250,
+    );
     isBroken = false;
     // A new registration discards the instance's counts.
     await balancer.register('slow/1', ['slow.test']);
     await until(async () => expect(await readFindings(balancer)).toEqual({}), 250);
   });
+});
 
+describe.for(only('nginx', 'caddy'))('real requests through %s', { concurrent: true }, ([, build]) => {
+  it('are counted without the access log, and do not depend on the renderer', async (context) => {
+    const balancer = await open(build, context);
+    const listenPort = await freePort();
+    await balancer.register('shop/1', ['shop.test']);
+    await balancer.start(['--no-access-log', `--listen=127.0.0.1:${listenPort}`]);
+    const readCount = async (status: string): Promise<number> => {
+      const metrics = await (await fetch(`http://127.0.0.1:${listenPort}/metrics`)).text();
+      return Number(new RegExp(`route="shop.test",class="${status}"} (\\d+)`).exec(metrics)?.[1] ?? 0);
+    };
+    const ask = () => balancer.ask('shop.test', '/private', { headers: { 'x-token': 'private' } });
+    const countAnother = async (): Promise<void> => {
+      const before = await readCount('2xx');
+      await until(async () => expect(await ask().then(() => readCount('2xx'))).toBeGreaterThan(before), 250);
+    };
+    await countAnother();
+    const path = /"([^"]*\/counts)"/.exec(await balancer.readFile())![1]!;
+    expect(readFileSync(path, 'utf8')).not.toMatch(/private|remote|x-token/i);
+
+    const renderer = balancer.renderer!;
+    const frozenAtMs = performance.now();
+    renderer.kill('SIGSTOP');
+    try {
+      for (let n = 0; n < 500; n++) expect(await ask()).toBe('shop');
+      await until(() => expect(performance.now() - frozenAtMs).toBeGreaterThan(5_000));
+      if (build.proxy === 'nginx') {
+        // This is what happens to the leases within 20 s.
+        const directory = dirname(path);
+        for (const name of readdirSync(directory)) if (name.startsWith('counts.')) rmSync(join(directory, name));
+        const { size } = statSync(path);
+        for (let n = 0; n < 2_000; n++) await ask();
+        // A full buffer would have been written by now.
+        expect(statSync(path).size - size).toBeLessThan(32_000);
+      }
+    } finally {
+      renderer.kill('SIGCONT');
+    }
+    await countAnother();
+    expect(await readCount('2xx')).toBeLessThan(500);
+    expect(balancer.log).not.toMatch(/private|\[(?:alert|crit|warn)\]|cannot count/);
+  });
+});
+
+describe.for(only('haproxy'))('real requests through %s', { concurrent: true }, ([, build]) => {
   it('and the states of routes are visible to the team that owns them, and to no other', async (context) => {
     const balancer = await open(build, context);
     await balancer.register('rival/1', ['taken.test', 'rival.test'], { port: await freePort() });
@@ -155,39 +229,38 @@ describe.concurrent.for(builds)('real requests through %s', ([, build]) => {
       expect((await cluster.ctl(`put ${key} {}`, { env: { ROSTER_TOKEN } })).code, preset).toBe(1);
     }
   });
+});
 
-  it('are counted for a hand-written template', async (context) => {
+describe.for(only('haproxy', 'nginx'))('real requests through %s', { concurrent: true }, ([, build]) => {
+  it("are counted for the manual's hand-written template", async (context) => {
     const balancer = await open(build, context);
     const { directory, confDir, httpPort, store } = balancer;
-    const [dest, socket] = [join(directory, 'haproxy.cfg'), join(directory, 'admin.sock')];
-    const template = `global
-  stats socket ${socket} level admin
-defaults
-  mode http
-  timeout connect 1m
-  timeout client 1m
-  timeout server 1m
-listen pool
-  bind 127.0.0.1:${httpPort}
-{{- range service "shop"}}
-  server {{.ID}} {{.IP}}:{{.Port}}
-{{- end}}
-`;
-    const resource = `[template]\nsrc = "pool.tmpl"\ndest = "${dest}"\nreload_cmd = "true"\nhaproxy_socket = "${socket}"\n`;
+    const { proxy, program } = build;
+    const read = (language: string): string =>
+      findBlockAfter(readPage('docs/load-balancing.md'), proxy === 'nginx' ? 'nginx' : 'HAProxy', language)
+        .replace(/\/(?:etc|run|var\/log)\/(?:nginx|haproxy)\//g, `${directory}/`)
+        .replace(/(listen |bind :)80/, (_, start: string) => `${start.split(' ')[0]} 127.0.0.1:${httpPort}`)
+        .replace('http {', `http { ${TEMP_PATHS.join(' ')}`)
+        .replace(/^(?:check_cmd|reload_\w+|confirm_reload) = .*\n/gm, '');
+    // nginx's workers drop their privileges.
+    await chmod(directory, 0o711);
     for (const name of ['templates', 'conf.d']) await mkdir(join(confDir, name), { recursive: true });
-    await writeFile(join(confDir, 'templates/pool.tmpl'), template);
-    await writeFile(join(confDir, 'conf.d/pool.toml'), resource);
-    await balancer.register('shop/good', []);
-    await balancer.register('shop/bad', [], {
-      port: await listen((_, response) => response.writeHead(500).end(), context),
-    });
+    await writeFile(join(confDir, `templates/${proxy}.tmpl`), read('go'));
+    await writeFile(join(confDir, 'conf.d/proxy.toml'), `${read('toml')}\nreload_cmd = "true"\n`);
+    const fields = { tags: ['blue'], attrs: { zone: 'a' } };
+    await balancer.register('web/good', [], { ...fields, port: await listen((_, reply) => reply.end('{}'), context) });
+    const port = await listen((_, response) => response.writeHead(500).end(), context);
+    await balancer.register('web/bad', [], { ...fields, port });
     const flags = [`--node=${store.endpoint}`, `--confdir=${confDir}`, `--state-dir=${join(directory, 'state')}`];
     run(process.execPath, [rosterMain, 'confd', '--watch', '--publish', ...flags], context);
+    const dest = join(directory, proxy === 'nginx' ? 'nginx.conf' : 'haproxy.cfg');
     await until(() => expect(existsSync(dest)).toBe(true));
-    run(build.program!, ['-db', '-f', dest], context);
+    const settings = `daemon off; pid ${directory}/pid; error_log stderr;`;
+    run(program!, proxy === 'nginx' ? ['-p', directory, '-g', settings, '-c', dest] : ['-db', '-f', dest], context);
     repeat(() => balancer.ask('shop.test'), context);
 
-    const expected = { 'shop/bad': expect.objectContaining({ route: 'pool', cause: 'status' }) };
+    const expected = { 'web/bad': expect.objectContaining({ route: 'web', cause: 'status' }) };
     await until(async () => expect(await readFindings(balancer)).toEqual(expected), 250);
+    expect(await readCounted(balancer)).toEqual({ web: true });
   });
 });

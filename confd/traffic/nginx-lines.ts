@@ -1,0 +1,34 @@
+/** Parses the lines of nginx's `roster_counts` format. Hand-written configurations contain it too, so it must not change. */
+import type { FailureKind } from '../../model/traffic/records.ts';
+import type { LoggedAttempt, LoggedRequest } from './logged-request.ts';
+
+/** The route, status and duration, and the attempts' addresses, statuses, bytes sent and times until the header. */
+const LINE = /^([^|]*)\|([1-5]\d\d)\|(\d{1,9}\.\d+)\|([^|]*)\|([^|]*)\|([^|]*)\|([^|]*)$/;
+/** The second one marks an internal redirect. */
+const SEPARATOR = /, | : /;
+
+const splitList = (list: string): string[] => (list.includes(' ') ? list.split(SEPARATOR) : [list]);
+
+export function parseNginxLine(line: string): LoggedRequest | undefined {
+  const fields = LINE.exec(line);
+  if (fields === null) return undefined;
+  const [statuses, sent, headerTimes] = [splitList(fields[5]!), splitList(fields[6]!), splitList(fields[7]!)];
+  const attempts: LoggedAttempt[] = [];
+  for (const [at, endpoint] of splitList(fields[4]!).entries()) {
+    const status = Number(statuses[at]);
+    if (status > 0) attempts.push({ endpoint, failure: classify(status, sent[at], headerTimes[at]) });
+  }
+  return {
+    route: fields[1] === '-' ? '' : fields[1]!,
+    status: Number(fields[2]),
+    seconds: Number(fields[3]),
+    attempts,
+  };
+}
+
+/** Without a response header, the status is nginx's own. */
+function classify(status: number, sent: string | undefined, headerTime: string | undefined): FailureKind | undefined {
+  if (status < 500) return undefined;
+  if (headerTime !== '-') return 'status';
+  return sent === '0' ? 'connection' : 'response';
+}
