@@ -32,10 +32,9 @@ export function chooseCountsFile(
     const existing = lstatSync(path, { throwIfNoEntry: false });
     if (existing?.isFile() === false) throw new Error(`${path} is not a regular file`);
     if (name === 'nginx') assertReachable(directory);
-    else if (standalone === undefined) {
-      if (uid === 0 && configured === undefined) throw new Error(`${directory} does not belong to Caddy's user`);
-      if (existing !== undefined && existing.uid !== uid && existing.uid === 0)
-        throw new Error(`${path} belongs to root`);
+    else {
+      if (uid === 0 && path === PACKAGED_FILES.caddy) throw new Error(`${directory} does not belong to Caddy's user`);
+      if (existing?.uid === 0 && uid !== 0) throw new Error(`${path} belongs to root`);
       if (existing === undefined && !isPreview) createFile(path, uid, gid);
     }
     return { path };
@@ -51,7 +50,7 @@ function assertReachable(directory: string): void {
   if (directory !== dirname(directory)) assertReachable(dirname(directory));
 }
 
-/** Otherwise, `caddy validate` would create it for root. */
+/** Otherwise, `caddy validate` would create it for root, and Caddy 2.6 only with the first request. */
 function createFile(path: string, uid: number, gid: number): void {
   const fd = openSync(path, 'wx', 0o600);
   try {

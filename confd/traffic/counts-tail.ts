@@ -37,10 +37,12 @@ export class CountsTail {
 
   /** Starts at the end of the file. Throws if it is missing, or if other users could have written it. */
   read(): Addition {
-    const { ino: inode } = lstatSync(this.#path);
     const previous = this.#file;
+    // Caddy keeps writing to a deleted file until it rotates it.
+    const mayLinger = previous !== undefined && !this.#truncates;
+    const stats = lstatSync(this.#path, { throwIfNoEntry: !mayLinger });
     const rest = this.#readOpenFile();
-    if (previous?.inode === inode) return rest;
+    if (previous?.inode === stats?.ino || (mayLinger && !stats?.size)) return rest;
     this.close();
     this.#open(previous === undefined);
     const start = this.#readOpenFile();

@@ -103,6 +103,17 @@ describe('a counts file', () => {
     expect(await count()).toBe(2);
   });
 
+  it('is still read while Caddy writes to it after its deletion', async () => {
+    const { path, count } = open('caddy');
+    await count();
+    const fd = fs.openSync(path, 'a');
+    fs.rmSync(path);
+    await count();
+    fs.writeSync(fd, CADDY_LINE);
+    fs.closeSync(fd);
+    expect(await count()).toBe(1);
+  });
+
   it('loses its leases when it is deleted', async () => {
     const { directory, path, read } = open('nginx');
     await read();

@@ -460,8 +460,7 @@ const LOGGING: Row[] = [
   {
     name: 'logs the host, route, instance, status and duration of each request, and no probe',
     routes: (host) => [`${host}/api`],
-    limits: [{ text: 'logs neither route nor instance', appliesTo: (build) => isBefore(build, 'caddy', '2.8') }],
-    async run(site, rig, isLimited) {
+    async run(site, rig) {
       const agent = createAgent();
       const probe = { method: 'OPTIONS', headers: { 'x-roster-probe': '1' }, agent };
       expect(await site.readStatus('/', probe)).toBe(200);
@@ -491,8 +490,8 @@ const LOGGING: Row[] = [
       };
       expect(fields, line).toEqual({
         host: true,
-        route: !isLimited,
-        instance: !isLimited,
+        route: true,
+        instance: true,
         status: true,
         duration: true,
       });
