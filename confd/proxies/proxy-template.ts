@@ -222,13 +222,13 @@ export class ProxyTemplate {
   }
 
   #chooseCountsFile(proxy: ProxyOptions, template: CompiledTemplate): void {
-    const { log, noop, onOutput } = this.#settings;
+    const { log, noop, onOutput, catalog } = this.#settings;
+    // Without a catalog, the configuration is only being checked.
+    const isPreview = noop || Boolean(onOutput) || catalog === undefined;
     const isSupported = !this.#hasOwnTemplate || template.outline().fields.has('CountsFile');
     const { countsFile: configured } = this.#target;
     // A template without the field may have the directives for a hand-written one.
-    const chosen = isSupported
-      ? chooseCountsFile(proxy, configured, noop || Boolean(onOutput))
-      : { path: configured ?? '' };
+    const chosen = isSupported ? chooseCountsFile(proxy, configured, isPreview) : { path: configured ?? '' };
     if (chosen.problem !== undefined && chosen.problem !== this.#countsFile.problem) {
       const message = 'cannot count the requests, so failing instances go unnoticed; fix this, or set counts_file';
       log.warn({ reason: chosen.problem }, message);
