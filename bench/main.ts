@@ -4,6 +4,7 @@ import { benchRegistrators } from './agents/registrators.ts';
 import { benchRenderers } from './agents/renderers.ts';
 import { benchCatalog } from './catalog/command.ts';
 import { benchConsole } from './console/console.ts';
+import { benchCounting } from './counting/command.ts';
 import { benchConsul } from './discovery/consul.ts';
 import { benchDns } from './discovery/dns.ts';
 import { benchXds } from './discovery/xds.ts';
@@ -55,6 +56,7 @@ const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = 
   outages: benchOutages,
   releases: benchReleases,
   routes: benchRoutes,
+  counting: benchCounting,
   start: benchStart,
 };
 

@@ -57,7 +57,7 @@ async function startRenderer(
   return { port, controllerPid: pid, listPids: () => listDescendants(pid), addRoute: (n) => register([n]) };
 }
 
-function buildPuts(n: number, port: number): object[] {
+export function buildPuts(n: number, port: number): object[] {
   const instance: InstanceDefinition = {
     name: formatService(n),
     id: 'a',

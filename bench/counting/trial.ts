@@ -1,0 +1,21 @@
+/** A trial compares two load balancers that differ only in whether they count requests. */
+
+export const PROXIES = ['nginx', 'haproxy', 'caddy'] as const;
+/** Requests per second. */
+export const RATE = 2_000;
+
+export interface Trial {
+  readonly proxy: (typeof PROXIES)[number];
+  readonly rounds: number;
+  readonly hasAccessLog: boolean;
+}
+
+export interface Cost {
+  readonly perSecond: number;
+  /** CPU time per request. */
+  readonly proxyUs: number;
+  readonly rendererUs: number;
+}
+
+export type Comparison = Readonly<Record<'plain' | 'counted', Cost>>;
+export type Result = Readonly<Record<'paced' | 'saturated', Comparison>>;
