@@ -135,6 +135,7 @@ describe('alert rules and dashboard', () => {
         { series: `roster_confd_traffic_findings{instance="${instance}",kind="instance"}`, values: '1x20' },
         { series: `roster_confd_traffic_findings{instance="${instance}",kind="route"}`, values: '0x20' },
       ]),
+      { series: 'roster_confd_route_response_seconds_total{instance="a",service="s",route="bad"}', values: '0+120x20' },
       responses('a', 'good', '2xx', 1),
       responses('a', 'idle', '5xx', 0),
       responses('a', 'quiet', '5xx', 1 / 32),
@@ -163,6 +164,7 @@ describe('alert rules and dashboard', () => {
         },
       ],
       ['Share of 5xx responses by route', { [route('bad')]: 0.25, [route('good')]: 0, [route('quiet')]: 1 }],
+      ['Mean response time by route', { [route('bad')]: 0.5 }],
       ['Failures by instance', { 'service="s",id="1"': 2 }],
       ['Failing routes and instances', { 'kind="instance"': 1, 'kind="route"': 0 }],
     ])('combine the load balancers in the panel "%s"', ([title, expected], context) => {
