@@ -10,7 +10,8 @@ import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RouteTable } from '../../model/routes/table.ts';
-import { formatFindingPrefix, formatTrafficKey, type ServiceRoutes, TRAFFIC_PREFIX } from '../../model/traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../../model/traffic/prefix.ts';
+import { formatFindingPrefix, formatTrafficKey, type ServiceRoutes } from '../../model/traffic/records.ts';
 import { buildVerdicts } from './route-verdicts.ts';
 import type { ServiceFinding, TrafficListener } from './traffic-monitor.ts';
 

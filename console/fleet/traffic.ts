@@ -2,7 +2,8 @@
 import { computed } from '@preact/signals';
 import { buildTraffic } from '../../model/fleet/traffic.ts';
 import { groupBy } from '../../model/grouping.ts';
-import { parseTrafficRecord, TRAFFIC_PREFIX, type TrafficRecord } from '../../model/traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../../model/traffic/prefix.ts';
+import { parseTrafficRecord, type TrafficRecord } from '../../model/traffic/records.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { Mirror } from '../store/mirror.ts';

@@ -10,7 +10,7 @@ import { FAILURES_PREFIX } from '../services/failure.ts';
 import { HOLDS_PREFIX } from '../services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { READS_PREFIX } from '../services/reads.ts';
-import { TRAFFIC_PREFIX } from '../traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../traffic/prefix.ts';
 
 /**
  * Templates never see these keys, because rendering a file would then trigger another render. Change lists omit them by

@@ -3,11 +3,9 @@
  * the service's name, so that a team can read its own and no others. They expire with the renderer.
  */
 import { isIntegerUpTo, isObject, isOptionalString, isString, isTime, parseObjectOrEmpty } from '../json.ts';
-import { SYSTEM_PREFIX } from '../prefixes.ts';
 import type { AppliedList } from '../renderer-report.ts';
 import type { Evidence } from './judge.ts';
-
-export const TRAFFIC_PREFIX = `${SYSTEM_PREFIX}traffic/`;
+import { TRAFFIC_PREFIX } from './prefix.ts';
 
 /** `status` is a 5xx response, and `response` one that was dropped or timed out. */
 export const FAILURE_KINDS = ['status', 'connection', 'response'] as const;

@@ -18,7 +18,7 @@ import { listRows } from '../../../model/rollout-status/rows.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { FAILURES_PREFIX, parseFailureRecord } from '../../../model/services/failure.ts';
 import { describeFinding } from '../../../model/traffic/finding-text.ts';
-import { TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';

@@ -8,7 +8,7 @@ import { listGrants } from '../../../model/access/presets.ts';
 import { type LoadBalancer, listLoadBalancers } from '../../../model/fleet/load-balancers.ts';
 import type { ReportedFile } from '../../../model/fleet/route-renderers.ts';
 import type { Traffic } from '../../../model/fleet/traffic.ts';
-import { TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
 import type { Context } from '../../context/context.ts';
 import { formatScopeFlags, inferScope } from '../../etcdctl/v3/preset-scope.ts';
 import { formatPresetRole } from '../../etcdctl/v3/preset-user.ts';

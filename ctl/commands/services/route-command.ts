@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
 import type { RouteStatus } from '../../../model/fleet/route-status.ts';
-import { TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
 import type { Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { checkNames, formatNameList, isJson, quote } from './format.ts';

@@ -3,12 +3,12 @@
 import { join } from 'node:path';
 import { Hono } from 'hono';
 import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
-import { probeAnyAddress } from '../../../client/transport/tcp-probe.ts';
 import { mergeHolds } from '../../../client/catalog/report.ts';
 import type { Client } from '../../../client/etcd/client.ts';
 import type { Readers } from '../../../client/mirror/report.ts';
 import type { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import type { Credentials } from '../../../client/transport/login.ts';
+import { probeAnyAddress } from '../../../client/transport/tcp-probe.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
 import type { ListenAddress, TcpAddress } from '../../../lib/http/address.ts';

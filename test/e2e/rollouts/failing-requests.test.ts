@@ -10,6 +10,7 @@ import { byTier, TIER } from '../../support/tier.ts';
 import { Balancer } from '../routes/balancer.ts';
 import { type Build, selectBuilds } from '../routes/builds.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
+import { type HandWrittenProxy, startHandWrittenProxy } from './hand-written-proxy.ts';
 
 const REQUESTS_PER_SECOND = byTier({ ci: 50, soak: 200 });
 const SITE = 'web.test';
@@ -35,8 +36,17 @@ const generated =
     return balancer.httpPort;
   };
 
-const BUILDS = selectBuilds(['haproxy', 'nginx', 'caddy-newest']).filter(([name]) => name !== 'caddy');
-const SETUPS = BUILDS.map(([name, build]): [string, Setup] => [name, generated(build)]);
+const handWritten =
+  (proxy: HandWrittenProxy['proxy'], { program }: Build): Setup =>
+  ({ fleet, context }, name) =>
+    program === undefined ? context.skip() : startHandWrittenProxy(fleet, { proxy, program, name }, context);
+
+const SETUPS = selectBuilds(['haproxy', 'nginx', 'caddy-newest']).flatMap(([name, build]) => {
+  const setups: [string, Setup][] = [[name, generated(build)]];
+  if (TIER === 'soak' && (name === 'nginx' || name === 'haproxy'))
+    setups.push([`hand-written ${name}`, handWritten(name, build)]);
+  return setups;
+});
 
 const PAIR = { size: 2, balancers: 1, isCanary: false };
 const TEN = { ...PAIR, size: 10 };

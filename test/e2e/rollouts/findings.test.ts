@@ -1,6 +1,7 @@
 /** Tests which findings halt a rollout of real processes. The tests write the findings, as a load balancer would. */
 import { describe, expect, it, type TestContext } from 'vitest';
-import { type Finding, formatFindingPrefix, formatTrafficKey, TRAFFIC_PREFIX } from '../../../model/traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
+import { type Finding, formatFindingPrefix, formatTrafficKey } from '../../../model/traffic/records.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, type InstanceOptions, PREFIX, waitUntil } from './fleet.ts';
 
 const EVIDENCE = { own: { requests: 100, failures: 20 }, others: { requests: 900, failures: 0 } };

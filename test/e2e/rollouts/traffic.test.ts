@@ -3,14 +3,11 @@
  * instance, which recovers. The soak tier uses applications that take 3 s to start, and default flags except for the deadline that detects a
  * hang.
  */
-import { readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
-import { type Outcome, sendRequest, startTraffic } from '../../../bench/outages/traffic.ts';
+import { type Outcome, startTraffic } from '../../../bench/outages/traffic.ts';
 import { formatTable } from '../../../bench/report/tables.ts';
 import { connect } from '../../../client/index.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { freePort } from '../../support/ports.ts';
-import { rosterMain } from '../../support/roster.ts';
 import { byTier, TIER } from '../../support/tier.ts';
 import {
   CONCURRENT_TEST_OPTIONS,
@@ -21,6 +18,7 @@ import {
   type SupervisorKind,
   waitUntil,
 } from './fleet.ts';
+import { startHandWrittenProxy } from './hand-written-proxy.ts';
 
 const METHODS = ['put', 'publish', 'promote', 'rollback'] as const;
 const EFFECTS = ['valid', 'crashing', 'hanging'] as const;
@@ -71,36 +69,6 @@ const describeRequest = ({ sentMs, endedMs }: Outcome): string =>
 const countResets = (fleet: Fleet): number =>
   fleet.read('proxy/error.log').match(/\(104: Connection reset by peer\) while reading response header/g)?.length ?? 0;
 
-/** Resolves with nginx's port once it lists every instance. */
-async function startProxy(fleet: Fleet, nginx: string, context: TestContext): Promise<number> {
-  const [port, home] = [await freePort(), `${fleet.directory}/proxy`];
-  const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta.url), 'utf8');
-  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${home};`);
-  const template = /```go\n(events[^`]+)```/
-    .exec(page)![1]!
-    .replaceAll('/var/log/nginx', home)
-    .replace('listen 80', `listen 127.0.0.1:${port}`)
-    .replace('http {', `http { access_log off; ${paths.join(' ')}`);
-  fleet.write('proxy/templates/nginx.tmpl', `daemon off; pid ${home}/pid; error_log ${home}/error.log;\n${template}`);
-  fleet.write(
-    'proxy/conf.d/nginx.toml',
-    `[template]
-    src = "nginx.tmpl"
-    dest = "${home}/nginx.conf"
-    check_cmd = "${nginx} -e stderr -t -q -c {{src}}"
-    exec_cmd = "${nginx} -e stderr -c ${home}/nginx.conf"
-    reload_signal = "HUP"`,
-  );
-  const args = ['confd', '--watch', '--node', fleet.endpoint, '--confdir', home];
-  const renderer = fleet.spawn(process.execPath, [rosterMain, ...args]);
-  context.onTestFailed(({ task }) => console.log(`${task.name}: proxy:\n${renderer.stderr}`));
-  await waitUntil(async () => {
-    for (const instance of fleet.instances) expect(fleet.read('proxy/nginx.conf')).toContain(`:${instance.port} `);
-    expect((await sendRequest('127.0.0.1', port)).ok).toBe(true);
-  });
-  return port;
-}
-
 /** Registers the instances without health checks, so nginx keeps sending requests to an instance while it restarts. */
 async function register(fleet: Fleet, context: TestContext): Promise<void> {
   const client = connect(fleet.endpoint);
@@ -138,7 +106,7 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
     await fleet.waitUntilServing('first');
     if (kind !== 'registrator exec') await register(fleet, context);
     const [port] = await Promise.all([
-      startProxy(fleet, nginx, context),
+      startHandWrittenProxy(fleet, { proxy: 'nginx', program: nginx, name: 'proxy' }, context),
       fleet.waitUntilSettled(),
       fleet.waitForReports(),
     ]);

@@ -239,6 +239,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
       await eventually(async () => (await balancer.readReport())!.routing!.certificateProblems).toEqual([
         expect.stringContaining('broken.pem: the key does not match'),
         expect.stringMatching(/w\.crt: found no private key.*still using its last valid version/),
+        ...['*.e', 'broken', 'missing'].map((host) => expect.stringContaining(`${host}.test has no certificate`)),
       ]);
       expect(await balancer.ask('a.w.test', '/', { ca })).toBe('web');
     });

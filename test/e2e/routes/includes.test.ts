@@ -52,7 +52,13 @@ async function openBalancer(proxy: ProxyName) {
     });
     return `${output}exit ${code}`;
   };
-  return { balancer, directory, write, readStatus, flags: ['--confdir', confDir, ...listen] };
+  return {
+    balancer,
+    directory,
+    write,
+    readStatus,
+    flags: ['--mute-certificate-alerts=*', '--confdir', confDir, ...listen],
+  };
 }
 
 describe.each(PROXY_NAMES)('%s', (proxy) => {

@@ -4,7 +4,7 @@ import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import { generateSecret } from '../../../../lib/host/token-secret.ts';
 import { listGrants } from '../../../../model/access/presets.ts';
 import { CERTIFICATES_PREFIX } from '../../../../model/certificates/record-keys.ts';
-import { TRAFFIC_PREFIX } from '../../../../model/traffic/records.ts';
+import { TRAFFIC_PREFIX } from '../../../../model/traffic/prefix.ts';
 import { buildReportKeys, buildValidEntry } from '../../../model/fleet/certificate-reports.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { enableTokens, type TokenCluster } from '../../../support/tokens.ts';
