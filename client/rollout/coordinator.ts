@@ -66,8 +66,8 @@ export class Coordinator {
   async reconcile(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     try {
       const hasChanged =
-        (await this.#findings.reconcile(group, options)) ||
         (await this.#halts.reconcile(group, options)) ||
+        (await this.#findings.reconcile(group, options)) ||
         (await this.#answerCall(group, options)) ||
         (await this.#recordBaseline(this.#halts.withoutLocallyClearedHalt(group), options)) ||
         (await this.#recordTurn(group, options));
@@ -205,8 +205,8 @@ export class Coordinator {
     if (!isValid || lease?.lost.aborted) return;
     if (lease !== undefined) this.#turn = turn;
     const isHalted = findHalt(group, state.wanted.change) !== undefined;
-    const [isAlone, hasFinding] = [group.members === 0, group.blame !== undefined];
-    this.#instance.dispatch(kind === 'cure' ? { kind, isHalted } : { kind: 'turn', isAlone, isHalted, hasFinding });
+    const [isAlone, failureRate] = [group.members === 0, group.blame?.failureRate];
+    this.#instance.dispatch(kind === 'cure' ? { kind, isHalted } : { kind: 'turn', isAlone, isHalted, failureRate });
   }
 
   async #releaseTurn(options: CallOptions): Promise<void> {

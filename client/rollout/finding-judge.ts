@@ -3,6 +3,7 @@ import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { formatReleaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
 import { type Change, isSameChange } from '../../model/rollouts/change.ts';
+import { isNewBlame } from '../../model/rollouts/instance.ts';
 import { readIfPermitted, type Store } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { ClientStore } from '../kv/model-store.ts';
@@ -22,18 +23,23 @@ export class FindingJudge {
   }
 
   /** Resolves with false if there is nothing to do. */
-  async reconcile({ blame, acceptedChanges }: GroupSnapshot, options: CallOptions): Promise<boolean> {
-    const { phase, target, health } = this.#instance.getState();
-    if (blame === undefined || !('heedsFindings' in phase) || !phase.heedsFindings) return false;
+  async reconcile({ blame, halts, acceptedChanges }: GroupSnapshot, options: CallOptions): Promise<boolean> {
+    const state = this.#instance.getState();
+    const { phase, target } = state;
     const { change } = target;
+    if (change === undefined || !('toleratedRate' in phase) || phase.toleratedRate === 1) return false;
+    if (phase.kind === 'restarting' && halts.some((halt) => halt.isFinding && isSameChange(halt.change, change))) {
+      this.#instance.dispatch({ kind: 'recalled' });
+      return true;
+    }
+    if (blame === undefined || !isNewBlame(state, blame)) return false;
     const isExcused =
-      change === undefined ||
-      health.kind === 'unknown' ||
       acceptedChanges.some((accepted) => isSameChange(accepted, change)) ||
       (await isRollback(new ClientStore(this.#client, options), phase.previous.change, change));
     const isRollingOut = !isExcused && (await this.#store.isRollingOut(change, options));
-    // Another turn cannot begin during a pass, so the verdict still belongs to this one, unless that has failed.
-    this.#instance.dispatch(isExcused ? { kind: 'excused' } : { kind: 'blamed', reason: blame, isRollingOut });
+    // The finding may have been about a run that has ended meanwhile, or predate this one's health.
+    if (this.#instance.getState() === state)
+      this.#instance.dispatch(isExcused ? { kind: 'excused' } : { kind: 'blamed', ...blame, isRollingOut });
     return true;
   }
 }

@@ -6,7 +6,7 @@ import { isDrainedByName } from '../../model/rollouts/availability.ts';
 import type { Change } from '../../model/rollouts/change.ts';
 import { formatResumeKey, parsePause, parseResumption, type Waiver } from '../../model/rollouts/controls.ts';
 import type { Group } from '../../model/rollouts/decisions.ts';
-import { findBlame } from '../../model/rollouts/findings.ts';
+import { type Blame, findBlame } from '../../model/rollouts/findings.ts';
 import { type Baseline, parseBaseline, parseCall, parseHalt } from '../../model/rollouts/records.ts';
 import { type Finding, formatFindingPrefix, parseTrafficRecord } from '../../model/traffic/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
@@ -29,7 +29,7 @@ export interface GroupSnapshot extends Group, Visibility {
   /** The prefixes that are known not to be paused. */
   readonly unpaused: readonly string[];
   /** How the instance is failing real requests, if it is. */
-  readonly blame: string | undefined;
+  readonly blame: Blame | undefined;
   /** The changes that an operator has resumed despite a finding. */
   readonly acceptedChanges: readonly Change[];
   /** Whether an override matches this instance by name. */

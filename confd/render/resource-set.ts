@@ -189,7 +189,6 @@ export class ResourceSet {
     if (path !== undefined) sources.push({ proxy: 'haproxy', path });
     return sources.map((source) => ({
       ...source,
-      usesRoutes: this.#units.some(({ run }) => run.usesRoutes),
       listServices: () => this.usedServices,
     }));
   }

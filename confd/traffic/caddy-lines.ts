@@ -1,7 +1,7 @@
 /** Parses the lines of Caddy's `roster_counts` logger. Caddy names only the last instance that it tried. */
 import { isString, parseObjectOrEmpty } from '../../model/json.ts';
 import type { FailureKind } from '../../model/traffic/records.ts';
-import { CANCELED_STATUS, type LoggedRequest } from './logged-request.ts';
+import { CANCELED_STATUS, type LoggedRequest, resolveCancellation } from './logged-request.ts';
 
 /** Before 2.8, these fields are packed into `user_id`. */
 const PACKED_FIELDS = /^route=(?<route>\S*) instance=(?<instance>\S*) error=(?<error>.*)/;
@@ -13,9 +13,11 @@ export function parseCaddyLine(line: string): LoggedRequest | undefined {
   const { route, instance, error } = fields.route === undefined ? unpack(packed) : fields;
   if (!isString(route) || typeof status !== 'number' || typeof seconds !== 'number') return undefined;
   if (!(seconds >= 0 && Number.isFinite(seconds))) return undefined;
+  const endpoint = isString(instance) && instance ? instance : undefined;
   // Some versions log no status for a canceled request.
-  if (status === 0 || status === CANCELED_STATUS) return { route, status: CANCELED_STATUS, seconds, attempts: [] };
-  const attempts = isString(instance) && instance ? [{ endpoint: instance, failure: classify(status, error) }] : [];
+  if (status === 0 || status === CANCELED_STATUS)
+    return resolveCancellation({ route, status: CANCELED_STATUS, seconds, attempts: [] }, endpoint);
+  const attempts = endpoint === undefined ? [] : [{ endpoint, failure: classify(status, error) }];
   return { route, status, seconds, attempts };
 }
 

@@ -7,8 +7,9 @@ import { type BackendCounts, type RequestCounter, STATUS_CLASSES, type StatusCou
 const SHOW_STAT = 'show stat -1 6 -1';
 /** A row has about 400 characters. */
 const RESPONSE_CHARS_MAX = 32 * 1024 * 1024;
-/** Failed connections, those of them that were retried on the same and on another server, and broken responses. */
-const ERROR_COLUMNS = ['econ', 'wretr', 'wredis', 'eresp'] as const;
+/** Failed connections, those of them that were retried on the same and on another server, broken responses, and
+ * those of them that broke after their header. */
+const ERROR_COLUMNS = ['econ', 'wretr', 'wredis', 'eresp', 'srv_abrt'] as const;
 const COLUMNS = [...STATUS_CLASSES.map((name) => `hrsp_${name}` as const), ...ERROR_COLUMNS];
 
 type Counters = Readonly<Record<(typeof COLUMNS)[number], number>>;
@@ -88,5 +89,7 @@ function toAttempts(counters: Counters, isUnreachable: boolean): Attempts {
   const { hrsp_5xx: status, eresp: response, econ, wretr, wredis } = counters;
   const connection = econ + wretr + wredis;
   const answered = STATUS_CLASSES.reduce((sum, name) => sum + counters[`hrsp_${name}`], 0);
-  return { requests: answered + connection + response, failures: { status, connection, response }, isUnreachable };
+  // A response that broke after its header is among the answered ones too.
+  const requests = connection + Math.max(answered + response - counters.srv_abrt, response, answered);
+  return { requests, failures: { status, connection, response }, isUnreachable };
 }

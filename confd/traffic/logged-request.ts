@@ -12,7 +12,7 @@ export interface LoggedRequest {
   /** The one that the client received. */
   readonly status: number;
   readonly seconds: number;
-  /** Without one that the client canceled. */
+  /** Without one that the client canceled early. */
   readonly attempts: readonly LoggedAttempt[];
 }
 
@@ -21,3 +21,12 @@ export type LineParser = (line: string) => LoggedRequest | undefined;
 
 /** What both proxies log if the client closes its connection first. */
 export const CANCELED_STATUS = 499;
+
+/** A client that gives up after this long without a response header has met a timeout, not changed its mind. */
+const PATIENCE_SECONDS = 5;
+
+/** `endpoint` is the instance that had the request when the client canceled it, if it had not begun to respond. */
+export function resolveCancellation(request: LoggedRequest, endpoint: string | undefined): LoggedRequest {
+  if (endpoint === undefined || request.seconds < PATIENCE_SECONDS) return request;
+  return { ...request, status: 504, attempts: [...request.attempts, { endpoint, failure: 'response' }] };
+}

@@ -1,6 +1,6 @@
 /** Parses the lines of nginx's `roster_counts` format. Hand-written configurations contain it too, so it must not change. */
 import type { FailureKind } from '../../model/traffic/records.ts';
-import type { LoggedAttempt, LoggedRequest } from './logged-request.ts';
+import { CANCELED_STATUS, type LoggedAttempt, type LoggedRequest, resolveCancellation } from './logged-request.ts';
 
 /** The route, status and duration, and the attempts' addresses, statuses, bytes sent and times until the header. */
 const LINE = /^([^|]*)\|([1-5]\d\d)\|(\d{1,9}\.\d+)\|([^|]*)\|([^|]*)\|([^|]*)\|([^|]*)$/;
@@ -14,16 +14,15 @@ export function parseNginxLine(line: string): LoggedRequest | undefined {
   if (fields === null) return undefined;
   const [statuses, sent, headerTimes] = [splitList(fields[5]!), splitList(fields[6]!), splitList(fields[7]!)];
   const attempts: LoggedAttempt[] = [];
-  for (const [at, endpoint] of splitList(fields[4]!).entries()) {
+  const endpoints = splitList(fields[4]!);
+  for (const [at, endpoint] of endpoints.entries()) {
     const status = Number(statuses[at]);
     if (status > 0) attempts.push({ endpoint, failure: classify(status, sent[at], headerTimes[at]) });
   }
-  return {
-    route: fields[1] === '-' ? '' : fields[1]!,
-    status: Number(fields[2]),
-    seconds: Number(fields[3]),
-    attempts,
-  };
+  const route = fields[1] === '-' ? '' : fields[1]!;
+  const request = { route, status: Number(fields[2]), seconds: Number(fields[3]), attempts };
+  const isUnanswered = request.status === CANCELED_STATUS && statuses.at(-1) === '-' && endpoints.at(-1) !== '-';
+  return isUnanswered ? resolveCancellation(request, endpoints.at(-1)) : request;
 }
 
 /** Without a response header, the status is nginx's own. */

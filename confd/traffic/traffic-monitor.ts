@@ -2,7 +2,6 @@
 import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
 import { ProblemLog } from '../../lib/host/problem-log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import { describeFinding } from '../../model/traffic/finding-text.ts';
 import type { Finding } from '../../model/traffic/records.ts';
 import { type ObservedInstance, RouteWatch } from '../../model/traffic/route-watch.ts';
@@ -29,7 +28,6 @@ const IDLE: BackendCounts = { responses: NO_RESPONSES, servers: new Map() };
 const REPORTED_FAILURES = 30;
 
 export interface CountedProxy extends CountSource {
-  readonly usesRoutes: boolean;
   readonly listServices: () => readonly string[];
 }
 
@@ -120,7 +118,7 @@ export class TrafficMonitor {
     for (const [path, { counter }] of this.#proxies) if (!states.has(path)) counter.close?.();
     this.#proxies = states;
     this.#updateFindings();
-    this.#updateCounted(proxies, catalog);
+    this.#updateCounted();
     const elapsedMs = performance.now() - startMs;
     // Waiting costs nothing, and must not delay the findings on an overloaded host.
     const { user, system } = process.cpuUsage(startUsage);
@@ -143,13 +141,11 @@ export class TrafficMonitor {
     }
   }
 
-  #updateCounted(proxies: readonly CountedProxy[], catalog: TrafficCatalog | undefined): void {
-    const listServices = ({ path, usesRoutes, listServices }: CountedProxy): readonly string[] => {
-      if (catalog === undefined || this.#proxies.get(path)?.readAtMs === undefined) return [];
-      if (usesRoutes) return catalog.routes.table?.routes.map(({ service }) => service) ?? [];
-      return listServices().filter((name) => name !== ALL_SERVICES);
-    };
-    const counted = new Set(proxies.flatMap(listServices));
+  /** Only counted requests show that counting works, because a proxy's log can be silenced in many ways. */
+  #updateCounted(): void {
+    const counted = new Set(
+      this.routes.flatMap(({ service, isSticky, watch }) => (isSticky || watch.isIdle ? [] : service)),
+    );
     if (counted.size === this.#counted.size && [...counted].every((name) => this.#counted.has(name))) return;
     this.#counted = counted;
     this.#listener?.updateCounted(counted);

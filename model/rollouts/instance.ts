@@ -21,10 +21,13 @@
  * 5. An instance that was unhealthy before the change never halts the rollout.
  *    It returns to its previous values if an untested change does not cure it, and ends on the new ones if neither do.
  * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
- * 7. Only a turn's first finding is judged. It halts the rollout only if it began after the instance was healthy with
- *    the new values, and never if the turn leads back to earlier ones.
+ * 7. A finding halts the rollout only if it is clearly worse than any that the instance had before it was healthy with
+ *    the new values. It does so at most once per turn, and never if the turn leads back to earlier values.
  */
+
+import { isClearlyHigher } from '../traffic/judge.ts';
 import { type Change, isCanaryTrack } from './change.ts';
+import type { Blame } from './findings.ts';
 import { guardsAvailability, PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
 
 /** The values that an application runs with. */
@@ -42,8 +45,8 @@ interface TurnDetails<V> {
   readonly isUndo: boolean;
   /** Set for an undo, once another instance is known to be healthy with its values. */
   readonly isQuick?: boolean;
-  /** Whether a load balancer's finding about the instance would count against the new values. */
-  readonly heedsFindings: boolean;
+  /** The share of failing requests for which the new values are not to blame. With 1, no finding counts against them. */
+  readonly toleratedRate: number;
 }
 
 export type Phase<V> =
@@ -119,10 +122,15 @@ export type InstanceEvent<V> =
   | { readonly kind: 'offer'; readonly values: V }
   /**
    * `turn`, `cure` and `bypass` move to `wanted`: with a turn, because the instance is unhealthy, or because it cannot
-   * coordinate, respectively. With `isHalted`, the first two move to `fallback` instead. `hasFinding` is set if
+   * coordinate, respectively. With `isHalted`, the first two move to `fallback` instead. `failureRate` is set if
    * the instance is already failing real requests.
    */
-  | { readonly kind: 'turn'; readonly isAlone: boolean; readonly isHalted: boolean; readonly hasFinding?: boolean }
+  | {
+      readonly kind: 'turn';
+      readonly isAlone: boolean;
+      readonly isHalted: boolean;
+      readonly failureRate?: number | undefined;
+    }
   | { readonly kind: 'cure'; readonly isHalted: boolean }
   | { readonly kind: 'bypass' }
   | { readonly kind: 'fallback'; readonly values: V }
@@ -136,9 +144,11 @@ export type InstanceEvent<V> =
   | ({ readonly kind: 'degraded' } & Pick<Exit, 'isRollingOut'>)
   | ({ readonly kind: 'exited' } & Exit)
   /** A load balancer has found the instance failing real requests. */
-  | ({ readonly kind: 'blamed' } & Pick<Exit, 'reason' | 'isRollingOut'>)
-  /** The same, but the finding is known to say nothing about the new values, or an operator has accepted them. */
+  | ({ readonly kind: 'blamed' } & Blame & Pick<Exit, 'isRollingOut'>)
+  /** The turn is a rollback, or an operator has accepted its values, so findings do not count against them. */
   | { readonly kind: 'excused' }
+  /** A finding about another instance has halted the rollout of `target`. */
+  | { readonly kind: 'recalled' }
   | { readonly kind: 'tick' }
   | { readonly kind: 'halt-recorded' }
   /** The halt was resumed, or a newer change has replaced it. */
@@ -187,9 +197,10 @@ export function transition<V extends Values>(
       const isUndo = 'isUndo' in phase && !phase.isUndo && phase.previous.id === values.id;
       const previous = findPreviousValues(state);
       const isAbort = isCanary(state.target) && !isCanary(values);
-      const heedsFindings = !event.hasFinding && !isUndo && !isAbort && !event.isHalted && previous.id !== values.id;
+      const isReturn = isUndo || isAbort || event.isHalted || previous.id === values.id;
+      const toleratedRate = isReturn ? 1 : (event.failureRate ?? 0);
       const { isAlone } = event;
-      return moveToTarget(state, values, { kind: 'restarting', previous, isAlone, isUndo, heedsFindings });
+      return moveToTarget(state, values, { kind: 'restarting', previous, isAlone, isUndo, toleratedRate });
     }
     case 'confirmed':
       if (phase.kind === 'curing') return { ...state, phase: { ...phase, isFinal: true } };
@@ -226,7 +237,9 @@ export function transition<V extends Values>(
     case 'blamed':
       return attributeFinding(state, event, nowMs);
     case 'excused':
-      return ignoreFindings(state);
+      return tolerate(state, 1);
+    case 'recalled':
+      return phase.kind === 'restarting' ? moveToTarget(state, phase.previous, { kind: 'recovering' }) : state;
     case 'exited':
       return state.startedMs === undefined
         ? state
@@ -252,6 +265,10 @@ export const isStable = ({ health }: InstanceState<Values>): boolean => health.k
 export function holdsTurn({ phase }: InstanceState<Values>): boolean {
   return phase.kind === 'restarting' || phase.kind === 'recovering';
 }
+
+/** Whether the finding is clearly worse than what the instance's last turn tolerates. */
+export const isNewBlame = ({ phase }: InstanceState<Values>, { failureRate }: Blame): boolean =>
+  'toleratedRate' in phase && isClearlyHigher(failureRate, phase.toleratedRate);
 
 /** When the next `tick` is due. */
 export function findNextTickMs(state: InstanceState<Values>, policy: RolloutPolicy): number | undefined {
@@ -337,23 +354,24 @@ function failOnProbation<V extends Values>(
   return { ...state, failure: { values: target, previous: phase.previous, halt: 'pending', ...details } };
 }
 
-function ignoreFindings<V>(state: InstanceState<V>): InstanceState<V> {
+function tolerate<V>(state: InstanceState<V>, toleratedRate: number): InstanceState<V> {
   const { phase } = state;
-  return 'heedsFindings' in phase ? { ...state, phase: { ...phase, heedsFindings: false } } : state;
+  return 'toleratedRate' in phase ? { ...state, phase: { ...phase, toleratedRate } } : state;
 }
 
-/** A canary is under test for as long as it runs. */
 function attributeFinding<V extends Values>(
   state: InstanceState<V>,
-  { reason, isRollingOut }: Pick<Exit, 'reason' | 'isRollingOut'>,
+  blame: Blame & Pick<Exit, 'isRollingOut'>,
   nowMs: number,
 ): InstanceState<V> {
-  const { phase, target } = state;
-  if (!('heedsFindings' in phase) || !phase.heedsFindings) return state;
-  if (phase.kind === 'restarting') return fail(state, phase.previous, reason, { isFinding: true });
-  const judged = ignoreFindings(state);
-  return isCausedByChange(state, { isRollingOut: isRollingOut || isCanary(target) }, nowMs)
-    ? failOnProbation(judged, { reason: `${reason} after its restart`, isFinding: true })
+  const { phase, target, health } = state;
+  if (!isNewBlame(state, blame)) return state;
+  if (health.kind === 'unknown') return tolerate(state, blame.failureRate);
+  if (phase.kind === 'restarting') return fail(state, phase.previous, blame.reason, { isFinding: true });
+  const judged = tolerate(state, 1);
+  // A canary is under test for as long as it runs.
+  return isCausedByChange(state, { isRollingOut: blame.isRollingOut || isCanary(target) }, nowMs)
+    ? failOnProbation(judged, { reason: `${blame.reason} and still runs the new values`, isFinding: true })
     : judged;
 }
 

@@ -45,10 +45,14 @@ export const addTallies = (a: Tally, b: Tally): Tally => ({
 
 export const measureRate = ({ requests, failures }: Tally): number => (requests === 0 ? 0 : failures / requests);
 
+/** Near 100%, a rate cannot double, so it also counts if half as many requests succeed. */
+export const isClearlyHigher = (rate: number, reference: number): boolean =>
+  rate >= Math.min(2 * reference, (1 + reference) / 2) + EXCESS_MIN;
+
 /** `own` starts when the instance last started. `others` covers the same ticks. */
 export const judgeInstance = (own: Series, others: Series): Evidence | undefined =>
   findEvidence(own, others, {
-    isHigh: (evidence) => measureRate(evidence.own) >= 2 * measureRate(evidence.others) + EXCESS_MIN,
+    isHigh: (evidence) => isClearlyHigher(measureRate(evidence.own), measureRate(evidence.others)),
     isCertain: (evidence) => measureSignificance(evidence) >= SIGNIFICANCE,
   });
 

@@ -43,7 +43,7 @@ export interface ServiceRoutes {
   readonly routes: readonly RouteVerdict[];
   /** The instances that the states are based on. Omitted if they have not changed for a long time. */
   readonly applied?: AppliedList | undefined;
-  /** Set while the renderer counts the service's requests by instance. */
+  /** Set if the renderer has recently counted requests to the service, on a route that is not sticky. */
   readonly isCounted?: boolean | undefined;
 }
 

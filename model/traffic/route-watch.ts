@@ -48,6 +48,10 @@ class Subject {
     this.#firstTick = firstTick;
   }
 
+  get isIdle(): boolean {
+    return this.#samples.length === 0;
+  }
+
   get isSuspect(): boolean {
     return this.#failures >= FAILURES_MIN;
   }
@@ -99,6 +103,11 @@ export class RouteWatch {
       .filter((each) => each !== undefined);
   }
 
+  /** Whether no instance has had a request for {@link HISTORY_TICKS}. */
+  get isIdle(): boolean {
+    return this.#attempts.isIdle;
+  }
+
   /** Call this once per tick. `responses` are those that the clients received. */
   record(responses: Tally, instances: readonly ObservedInstance[], nowMs: number): void {
     const tick = ++this.#tick;
@@ -116,13 +125,15 @@ export class RouteWatch {
     this.#route.add(tick, responses, { failures, isUnreachable });
     const endpoints = instances.slice(0, LISTED_ENDPOINTS_MAX).map(({ endpoint }) => endpoint);
     this.#judge(this.#route, { endpoints, sinceMs: nowMs }, judgeRoute);
+    // An instance that is known to fail would hide the next one.
+    const failing = subjects.flatMap(([, subject]) => (subject.observation === undefined ? [] : subject));
     let total: Tally[] | undefined;
     for (const [{ id, endpoint }, subject] of subjects) {
       // The route's finding covers this.
       if (isUnreachable) subject.unreachableTicks = 0;
       this.#judge(subject, { instance: id, endpoints: [endpoint], sinceMs: nowMs }, (own) => {
-        total ??= this.#attempts.toSeries(tick);
-        return judgeInstance(own, subtract(total.slice(-own.length), own));
+        total ??= failing.map((each) => each.toSeries(tick)).reduce(subtract, this.#attempts.toSeries(tick));
+        return judgeInstance(own, subtract(total, own).slice(-own.length));
       });
     }
   }
@@ -152,8 +163,9 @@ function sumFailures(instances: readonly Attempts[]): Attempts['failures'] {
   return { status: sum('status'), connection: sum('connection'), response: sum('response') };
 }
 
-const subtract = (total: readonly Tally[], own: readonly Tally[]): Tally[] =>
-  total.map(({ requests, failures }, at) => ({
-    requests: requests - (own[at]?.requests ?? 0),
-    failures: failures - (own[at]?.failures ?? 0),
-  }));
+/** Both end with the same tick. */
+const subtract = (total: readonly Tally[], part: readonly Tally[]): Tally[] =>
+  total.map(({ requests, failures }, at) => {
+    const own = part[at - total.length + part.length] ?? NO_REQUESTS;
+    return { requests: requests - own.requests, failures: failures - own.failures };
+  });

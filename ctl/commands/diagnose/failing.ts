@@ -107,7 +107,7 @@ export async function listFailures(context: Context, service: string | undefined
   if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   const issues = [
     ...instances,
-    ...traffic.findings.map(toTrafficIssue),
+    ...findTrafficIssues(traffic.findings),
     ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
     ...findFailedFiles(view, service),
     ...routes.flatMap(findRouteIssues),
@@ -178,9 +178,22 @@ function findRouteIssues({ route: name, service, isDrained, outage, outcomes }: 
   return [...issues, { kind: 'route', name, service, host, reasons: [`${ROUTE_STATE_LABELS.unavailable}: ${outage}`] }];
 }
 
-function toTrafficIssue(finding: ServiceFinding): Issue {
+/** Routes come first, because draining an instance does not help one that fails as a whole. */
+function findTrafficIssues(findings: readonly ServiceFinding[]): Issue[] {
+  const routes = findings.filter(({ instance }) => instance === undefined);
+  const instances = findings.filter(({ instance }) => instance !== undefined);
+  const byRoute = new Map(routes.map((each) => [`${each.service} ${each.route}`, each]));
+  return [...routes, ...instances].map((each) =>
+    toTrafficIssue(each, suggestRemedy(byRoute.get(`${each.service} ${each.route}`) ?? each)),
+  );
+}
+
+function toTrafficIssue(finding: ServiceFinding, remedy: string): Issue {
   const { route: name, service, instance: id, node: host, endpoints } = finding;
-  const [since, reasons] = [formatSince(finding), [describeFinding(finding), suggestRemedy(finding)]];
+  const [since, reasons] = [
+    formatSince(finding),
+    [`${finding.evidence ? 'at that time, ' : ''}${describeFinding(finding)}`, remedy],
+  ];
   return {
     kind: 'traffic',
     name,

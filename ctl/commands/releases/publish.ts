@@ -1,5 +1,6 @@
 /** Translates a publish request into a model/releases transition, and retries if another client wins the race. */
 import { formatDefaultAuthor } from '../../../client/etcd/author-name.ts';
+import { ignoreDenial } from '../../../client/kv/denial.ts';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { type CanarySelection, parseSelector, selectCanaries } from '../../../model/releases/canary.ts';
@@ -46,7 +47,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { promptLine } from '../../input/prompt.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { describePause } from '../rollouts/problems.ts';
+import { describePause, suggestResume } from '../rollouts/problems.ts';
 import { formatConfigCommand } from '../rollouts/undo.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { formatNameList } from '../services/format.ts';
@@ -249,6 +250,7 @@ async function advanceCanary(
       : undefined;
   }
   if (flags.canary === undefined) {
+    await assertNoFinding(context, state.prefix);
     if (!(await submitRelease(context, state, preparePromotion(state, record, plan.changes), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
@@ -256,6 +258,18 @@ async function advanceCanary(
   assertPromotable(canaries, flags);
   if (!(await submitPublication(context, prepareRetarget(state, record, selection, lease), flags))) return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable };
+}
+
+/** The instances that follow a promotion may fail too late for their own turns to halt it. */
+async function assertNoFinding(context: Context, prefix: string): Promise<void> {
+  const groups = await new ProgressReader(context.client, context.call).read(prefix).catch(ignoreDenial);
+  for (const group of groups ?? []) {
+    const halt = group.halts.find(({ isFinding, record }) => isFinding && record && isCanaryTrack(record.change.track));
+    if (halt === undefined) continue;
+    const failure = new CommandError(sanitizeForTerminal(`the canary has halted: ${halt.instance} ${halt.reason}`));
+    failure.hint = `abort it, or run ${suggestResume(group)} before you promote it`;
+    throw failure;
+  }
 }
 
 async function resolveSelector(

@@ -12,7 +12,7 @@ import { formatNameList } from '../services/format.ts';
 
 export interface ServiceWatchers {
   readonly service: string;
-  /** The load balancers that count the service's requests by instance. Null if their records cannot be read. */
+  /** The load balancers that have recently counted the service's requests. Null if their records cannot be read. */
   readonly loadBalancers: readonly string[] | null;
   /** The instances whose findings halt nothing. */
   readonly exempt: readonly string[];
@@ -45,7 +45,8 @@ async function readLoadBalancers(context: Context, service: string): Promise<str
 export function describeWatchers({ service, loadBalancers, exempt }: ServiceWatchers): string {
   const subject = `the requests to ${sanitizeForTerminal(service)}`;
   if (loadBalancers === null) return `Cannot read whether a load balancer is watching ${subject}.`;
-  if (loadBalancers.length === 0) return `No load balancer is watching ${subject}.`;
+  if (loadBalancers.length === 0)
+    return `No load balancer is watching ${subject}.\n  None has counted any for five minutes, except on sticky routes.`;
   const watching = `${formatNameList(loadBalancers)} ${loadBalancers.length === 1 ? 'is' : 'are'} watching ${subject}`;
   if (exempt.length === 0) return `${watching}.`;
   return (

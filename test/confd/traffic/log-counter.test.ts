@@ -34,6 +34,10 @@ describe('a line', () => {
       { 'a:1': 'connection', 'b:1': 'connection', 'c:1': undefined },
     ],
     ['a|499|0.1|a:1 : b:1|502 : -|0 : 90|- : -', { 'a:1': 'connection' }],
+    ['a|499|4.9|a:1|-|90|-', {}],
+    ['a|499|5.0|a:1|-|90|-', { 'a:1': 'response' }],
+    ['a|499|9.0|-|-|-|-', {}],
+    ['a|499|9.0|a:1|200|90|0.1', { 'a:1': undefined }],
     ['a|503|0.000|-|-|-|-', {}],
   ])('of nginx yields the attempts of %s', ([line, expected]) => {
     const { attempts } = parseNginxLine(line)!;
@@ -46,6 +50,7 @@ describe('a line', () => {
     [{ status: 502, user_id: 'route=a instance=a:1 error=EOF' }, ['response']],
     [{ status: 404, user_id: 'route=a instance=a:1 error=' }, [undefined]],
     [{ status: 499, route: 'a', instance: 'a:1', error: 'cont' }, []],
+    [{ status: 0, duration: 5, route: 'a', instance: 'a:1' }, ['response']],
     [{ status: 503, route: 'a', instance: null }, []],
   ])('of Caddy yields the attempts of %j', ([fields, expected]) => {
     const { attempts } = parseCaddyLine(JSON.stringify({ duration: 1, ...fields }))!;

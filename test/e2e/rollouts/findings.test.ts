@@ -42,7 +42,7 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
 
     await report(fleet, formatId(first));
     await fleet.waitForStatus(
-      'web-1 failed 20% of its requests (20 of 100, mostly 5xx responses; the other instances failed 0%) after its restart.',
+      'web-1 failed 20% of its requests (20 of 100, mostly 5xx responses; the other instances failed 0%) and still runs the new values.',
       'failing requests then no longer halt this change',
     );
     await fleet.ctlOk(`config resume ${PREFIX} --wait`);
@@ -62,6 +62,30 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
     await expectNoHalt(fleet);
   });
 
+  it("blocks a canary's promotion until a resume", async (context) => {
+    const fleet = await start(context, 2);
+    await fleet.ctlOk(`config publish ${PREFIX} pool=20 -m Test --canary instance=web-1 --wait`);
+    await report(fleet, formatId(fleet.instances[0]!));
+    await fleet.waitForStatus('still runs the new values');
+    const refusal = await fleet.ctl(`config promote ${PREFIX}`);
+    expect(refusal).toMatchObject({ code: 1, stderr: expect.stringContaining(`config resume ${PREFIX}`) });
+    await fleet.ctlOk(`config resume ${PREFIX}`);
+    await fleet.ctlOk(`config promote ${PREFIX} --wait`);
+  });
+
+  it('reverts another instance that is still in its turn', async (context) => {
+    const fleet = await start(context, 1);
+    await fleet.add('registrator exec', 1, { minHealthy: '1h' });
+    await fleet.waitUntilServing('10');
+    await fleet.ctlOk(`service drain web ${formatId(fleet.instances[0]!)}`);
+    await fleet.publishOk('20');
+    await fleet.waitUntilServing('20', '10');
+    await fleet.ctlOk(`service resume web ${formatId(fleet.instances[0]!)}`);
+    await fleet.waitUntilServing('20');
+    await report(fleet, formatId(fleet.instances[0]!));
+    await fleet.waitUntilServing('20', '10');
+  });
+
   it('halts nothing after a rollback that skips a release', async (context) => {
     const fleet = await start(context, 1);
     for (const pool of ['20', '30']) await fleet.ctlOk(`config publish ${PREFIX} pool=${pool} -m Test --wait`);
@@ -72,7 +96,9 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
     await clear(fleet);
     await fleet.ctlOk(`config publish ${PREFIX} pool=40 -m Test --wait`);
     await report(fleet, undefined);
-    await fleet.waitForStatus('web-1 failed 20% of its requests (20 of 100, mostly 5xx responses) after its restart.');
+    await fleet.waitForStatus(
+      'web-1 failed 20% of its requests (20 of 100, mostly 5xx responses) and still runs the new values.',
+    );
   });
 
   it('halts nothing with --ignore-failing-requests, and --wait says so', async (context) => {

@@ -81,6 +81,11 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
     const behaviors: Record<string, RequestListener> = {
       'shop/errors': (_, response) => response.writeHead(isBroken && ++count % 2 === 0 ? 500 : 200).end('{}'),
       'api/drops': (request, response) => (isBroken ? request.socket.destroy() : response.end('{}')),
+      'feed/cut': (request, response) =>
+        isBroken
+          ? response.writeHead(200, { 'content-length': 1_000 }).write('{', () => request.socket.end())
+          : response.end('{}'),
+      'wait/hangs': (_, response) => isBroken || response.end('{}'),
       'docs/missing': (_, response) => response.writeHead(404).end(),
       'left/1': (_, response) => {
         canceled++;
@@ -93,7 +98,8 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
       await balancer.register(key, [`${key.split('/')[0]}.test${key === 'blog/1' ? ':sticky' : ''}`], {
         port: await listen(handler, context),
       });
-    for (const name of ['shop', 'api', 'docs']) await balancer.register(`${name}/good`, [`${name}.test`]);
+    for (const name of ['shop', 'api', 'docs', 'feed', 'wait'])
+      await balancer.register(`${name}/good`, [`${name}.test`]);
     await balancer.register('api/other', ['api.test'], { port: await balancer.listen('api') });
     await balancer.register('idle/1', ['idle.test'], { port: await freePort() });
     await balancer.register('cart/gone', ['cart.test/api'], { port: await freePort() });
@@ -103,6 +109,9 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
     await balancer.start([`--listen=127.0.0.1:${listenPort}`]);
     repeat(() => balancer.ask('cart.test', '/api'), context);
     for (const name of ['shop', 'api', 'docs', 'blog', 'slow']) repeat(() => balancer.ask(`${name}.test`), context);
+    const giveUp = () => balancer.ask('wait.test', '/', { signal: AbortSignal.timeout(6_000) }).catch(() => {});
+    if (build.proxy === 'haproxy') repeat(() => balancer.ask('feed.test'), context);
+    else repeat(() => Promise.race([giveUp(), sleep(100)]), context);
     repeat(() => {
       cancellation = new AbortController();
       return balancer.ask('left.test', '/', { signal: cancellation.signal });
@@ -117,7 +126,9 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
       ...(build.proxy === 'haproxy' && {
         'idle/': /^the proxy cannot connect to any instance/,
         'cart/gone': /connect/,
+        'feed/cut': /^cut at .* failed (?:9\d|100)% .*dropped/,
       }),
+      ...(build.proxy !== 'haproxy' && { 'wait/hangs': /^hangs at .* failed 100% .*timed-out/ }),
       ...(build.proxy === 'nginx' && { 'cart/gone': /^gone at .* failed 100% .*mostly failed connections/ }),
     };
     const findings = await until(async () => {
@@ -129,7 +140,7 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
     for (const [key, pattern] of Object.entries(expected)) expect(describeFinding(findings[key]!)).toMatch(pattern);
     expect(Object.keys(findings).filter((key) => findings[key]!.isSticky)).toEqual(['blog/']);
     expect(findings['blog/']!.endpoints).toHaveLength(1);
-    expect(await readCounted(balancer)).toMatchObject({ shop: true, idle: true });
+    expect(await readCounted(balancer)).toMatchObject({ shop: true, blog: false });
     const metrics = await (await fetch(`http://127.0.0.1:${listenPort}/metrics`)).text();
     expect(metrics).toMatch(/^roster_confd_route_responses_total{service="docs",route="docs.test",class="4xx"} \d/m);
     expect(metrics).toMatch(/^roster_confd_instance_failures_total{service="shop",id="errors"} \d/m);

@@ -7,7 +7,7 @@ import { type Finding, formatFindingPrefix } from '../../../model/traffic/record
 
 const { minHealthyMs } = DEFAULT_POLICY;
 const START = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
-const BLAMED = { kind: 'blamed', reason: 'failed requests', isRollingOut: false } as const;
+const BLAMED = { kind: 'blamed', reason: 'failed requests', failureRate: 0.3, isRollingOut: false } as const;
 
 const createValues = (id: string, isCanary = false): Values => ({
   id,
@@ -26,11 +26,11 @@ function run(first: Values, ...steps: (InstanceEvent<Values> | number)[]) {
   return { runs: target.id, ...(failure && { halts: failure.isFinding && failure.reason }) };
 }
 
-const takeTurn = (values: Values, hasFinding = false) =>
-  [{ kind: 'offer', values }, { kind: 'turn', isAlone: false, isHalted: false, hasFinding }, ...START] as const;
+const takeTurn = (values: Values, failureRate?: number) =>
+  [{ kind: 'offer', values }, { kind: 'turn', isAlone: false, isHalted: false, failureRate }, ...START] as const;
 
 describe('a finding', () => {
-  const lateHalt = 'failed requests after its restart';
+  const lateHalt = 'failed requests and still runs the new values';
 
   it('reverts an instance during its turn', () => {
     expect(run(a, ...takeTurn(b), BLAMED)).toEqual({
@@ -51,10 +51,22 @@ describe('a finding', () => {
 
   it('halts nothing if it predates the restart, is excused, or follows an undo or an abort', () => {
     expect(run(a, BLAMED)).toEqual({ runs: 'a' });
-    expect(run(a, ...takeTurn(b, true), BLAMED)).toEqual({ runs: 'b' });
+    expect(run(a, ...takeTurn(b, 0.2), BLAMED)).toEqual({ runs: 'b' });
+    expect(run(a, ...takeTurn(b).slice(0, -1), BLAMED, ...START, BLAMED)).toEqual({ runs: 'b' });
     expect(run(a, ...takeTurn(b), { kind: 'excused' }, BLAMED)).toEqual({ runs: 'b' });
     expect(run(a, ...takeTurn(b), minHealthyMs, ...takeTurn(a), BLAMED)).toEqual({ runs: 'a' });
     expect(run(canary, ...takeTurn(a), BLAMED)).toEqual({ runs: 'a' });
+  });
+
+  it('halts if it is clearly worse than the one before the restart', () => {
+    const [before, worse] = [[0.1, 0.3, 0.8], { ...BLAMED, failureRate: 1 }];
+    for (const rate of before) expect(run(a, ...takeTurn(b, rate), BLAMED, worse).runs).toBe('a');
+    expect(run(a, ...takeTurn(b, 1), worse).runs).toBe('b');
+  });
+
+  it('about another instance reverts one that is still in its turn', () => {
+    expect(run(a, ...takeTurn(b), { kind: 'recalled' })).toEqual({ runs: 'a' });
+    expect(run(a, ...takeTurn(b), minHealthyMs, { kind: 'recalled' })).toEqual({ runs: 'b' });
   });
 
   it('is judged once per turn', () => {
@@ -70,10 +82,10 @@ describe('blame', () => {
   const own = { ...route, instance: 'web-1' };
 
   it('falls on the instance that a finding names, unless its route is sticky', () => {
-    expect(findBlame([own], 'web-1', false)).toBe(
+    expect(findBlame([own], 'web-1', false)?.reason).toBe(
       'failed 19% of its requests (21 of 112, mostly 5xx responses; the other instances failed 0.2%)',
     );
-    expect(findBlame([{ ...own, evidence: undefined }], 'web-1', false)).toBe(
+    expect(findBlame([{ ...own, evidence: undefined }], 'web-1', false)?.reason).toBe(
       'was unreachable from the load balancer lb1',
     );
     expect(findBlame([own], 'web-2', true)).toBeUndefined();
@@ -81,7 +93,9 @@ describe('blame', () => {
   });
 
   it("for a failing route falls only on the route's sole instance", () => {
-    expect(findBlame([route], 'web-1', true)).toBe('failed 19% of its requests (21 of 112, mostly 5xx responses)');
+    expect(findBlame([route], 'web-1', true)?.reason).toBe(
+      'failed 19% of its requests (21 of 112, mostly 5xx responses)',
+    );
     expect(findBlame([route], 'web-1', false)).toBeUndefined();
     expect(findBlame([{ ...route, endpoints: ['a:1', 'b:1'] }], 'web-1', true)).toBeUndefined();
   });

@@ -81,6 +81,12 @@ describe('a finding', () => {
     expect(play([300, { requests: 1 }], [60, { requests: 1, rate: 1 }])).toEqual(['route']);
   });
 
+  it('is not hidden by another instance that fails', () => {
+    const bad = { rate: 0.3 };
+    expect(play([20, bad, {}, {}], [20, bad, { ...bad, incarnation: 'new' }, {}])).toEqual(['0', '0,1']);
+    expect(play([20, { rate: 1 }, { rate: 1 }, {}])).toEqual(['route,0,1']);
+  });
+
   it('blames the route, and no instance, for a shared outage', () => {
     expect(play([30, {}, {}], [30, { rate: 0.9 }, { rate: 0.9 }], [400, {}, {}])).toEqual(['route', '']);
   });
