@@ -316,7 +316,7 @@ describe('rosterctl against a running server', () => {
     expect((await ctl('get e/a -w simple', { env })).stdout).toBe('e/a\n1\n');
     expect((await ctl('get e/a', { env: { ETCDCTL_HEX: 'perhaps' } })).code).toBe(1);
     expect(
-      (await ctl('get e/a', { env: { ETCDCTL_INSECURE_TRANSPORT: 'false', ETCDCTL_DIAL_TIMEOUT: '300ms' } })).stderr,
+      (await ctl('get e/a', { env: { ETCDCTL_INSECURE_TRANSPORT: 'false', ETCDCTL_DIAL_TIMEOUT: '2s' } })).stderr,
     ).toMatch(/does not use TLS on this port\nhint: use an http:/);
     expect((await ctl('--debug get e/a')).stderr).toBe(`endpoints: ${store.endpoint}\n`);
     expect((await ctl('get e/a --max-request-bytes=x')).code).toBe(1);
