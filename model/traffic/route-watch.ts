@@ -8,12 +8,18 @@ import {
   judgeInstance,
   judgeRoute,
   NO_REQUESTS,
+  type Series,
   type Tally,
 } from './judge.ts';
 import { FAILURE_KINDS, type FailureKind, type Finding } from './records.ts';
 
 /** How long the proxy's own check must fail. */
 const UNREACHABLE_TICKS = 6;
+/**
+ * A new instance's successes are counted at once, but its timeouts only this much later. Until then, it would make an older
+ * instance look bad.
+ */
+const SETTLE_TICKS = 65;
 const LISTED_ENDPOINTS_MAX = 3;
 
 /** The attempts of one tick. An attempt that was retried elsewhere counts too. */
@@ -40,12 +46,12 @@ class Subject {
   /** The age of the observation. */
   observedTicks = 0;
   unreachableTicks = 0;
-  readonly #firstTick: number;
+  readonly firstTick: number;
   #samples: { readonly tick: number; readonly tally: Tally; readonly kinds: Attempts['failures'] }[] = [];
   #failures = 0;
 
   constructor(firstTick: number) {
-    this.#firstTick = firstTick;
+    this.firstTick = firstTick;
   }
 
   get isIdle(): boolean {
@@ -76,10 +82,11 @@ class Subject {
     this.#failures = 0;
   }
 
-  /** Ends with `tick`. */
-  toSeries(tick: number): Tally[] {
-    const series = Array<Tally>(Math.min(tick - this.#firstTick + 1, HISTORY_TICKS)).fill(NO_REQUESTS);
-    for (const sample of this.#samples) series[series.length - 1 - (tick - sample.tick)] = sample.tally;
+  /** Ends with `tick`. The ticks from `endTick` on are left empty. */
+  toSeries(tick: number, endTick: number = tick + 1): Tally[] {
+    const series = Array<Tally>(Math.min(tick - this.firstTick + 1, HISTORY_TICKS)).fill(NO_REQUESTS);
+    for (const sample of this.#samples)
+      if (sample.tick < endTick) series[series.length - 1 - (tick - sample.tick)] = sample.tally;
     return series;
   }
 }
@@ -88,6 +95,14 @@ const toTally = ({ requests, failures }: Attempts): Tally => ({
   requests,
   failures: Math.min(requests, failures.status + failures.connection + failures.response),
 });
+
+/** The attempts that an instance must stand out from. They include its own. */
+interface References {
+  /** Without the instances that are known to fail, which would hide the next one. */
+  readonly all: Series;
+  /** By the instance's first tick: also without the first {@link SETTLE_TICKS} of newer instances. */
+  readonly settled: ReadonlyMap<number, Series>;
+}
 
 export class RouteWatch {
   #tick = 0;
@@ -125,17 +140,31 @@ export class RouteWatch {
     this.#route.add(tick, responses, { failures, isUnreachable });
     const endpoints = instances.slice(0, LISTED_ENDPOINTS_MAX).map(({ endpoint }) => endpoint);
     this.#judge(this.#route, { endpoints, sinceMs: nowMs }, judgeRoute);
-    // An instance that is known to fail would hide the next one.
-    const failing = subjects.flatMap(([, subject]) => (subject.observation === undefined ? [] : subject));
-    let total: Tally[] | undefined;
+    let references: References | undefined;
     for (const [{ id, endpoint }, subject] of subjects) {
       // The route's finding covers this.
       if (isUnreachable) subject.unreachableTicks = 0;
       this.#judge(subject, { instance: id, endpoints: [endpoint], sinceMs: nowMs }, (own) => {
-        total ??= failing.map((each) => each.toSeries(tick)).reduce(subtract, this.#attempts.toSeries(tick));
-        return judgeInstance(own, subtract(total, own).slice(-own.length));
+        references ??= this.#sumReferences();
+        const compare = (total: Series): Evidence | undefined =>
+          judgeInstance(own, subtract(total.slice(-own.length), own));
+        const evidence = compare(references.all);
+        return evidence && compare(references.settled.get(subject.firstTick) ?? own) && evidence;
       });
     }
+  }
+
+  #sumReferences(): References {
+    const tick = this.#tick;
+    const newestFirst = [...this.#instances.values()].sort((a, b) => b.firstTick - a.firstTick);
+    let total = this.#attempts.toSeries(tick);
+    for (const each of newestFirst) if (each.observation !== undefined) total = subtract(total, each.toSeries(tick));
+    const [all, settled] = [total, new Map<number, Series>()];
+    for (const each of newestFirst) {
+      if (!settled.has(each.firstTick)) settled.set(each.firstTick, total);
+      if (each.observation === undefined) total = subtract(total, each.toSeries(tick, each.firstTick + SETTLE_TICKS));
+    }
+    return { all, settled };
   }
 
   #judge(

@@ -19,6 +19,9 @@ import { type Build, selectBuilds } from './builds.ts';
 
 const TEMP_PATHS = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
 
+/** Concurrent tests share the CPU, so each one can take as long as the whole file. */
+const CONCURRENT_OPTIONS = { concurrent: true, timeout: 400_000 };
+
 async function open({ proxy, program }: Build, context: TestContext): Promise<Balancer> {
   if (program === undefined) context.skip();
   const balancer = new Balancer(proxy, program, 'lb');
@@ -74,7 +77,7 @@ async function readCounted({ client }: Balancer): Promise<Record<string, unknown
 const builds = selectBuilds(['haproxy', 'nginx', 'caddy', 'caddy-newest']);
 const only = (...proxies: Build['proxy'][]) => builds.filter(([, { proxy }]) => proxies.includes(proxy));
 
-describe.for(builds)('real requests through %s', { concurrent: true }, ([, build]) => {
+describe.for(builds)('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
   it('single out the instances and routes that fail, until they recover', async (context) => {
     const balancer = await open(build, context);
     let [isBroken, count, canceled, cancellation] = [true, 0, 0, new AbortController()];
@@ -165,7 +168,7 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
   });
 });
 
-describe.for(only('nginx', 'caddy'))('real requests through %s', { concurrent: true }, ([, build]) => {
+describe.for(only('nginx', 'caddy'))('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
   it('are counted without the access log, and do not depend on the renderer', async (context) => {
     const balancer = await open(build, context);
     const listenPort = await freePort();
@@ -208,7 +211,7 @@ describe.for(only('nginx', 'caddy'))('real requests through %s', { concurrent: t
   });
 });
 
-describe.for(only('haproxy'))('real requests through %s', { concurrent: true }, ([, build]) => {
+describe.for(only('haproxy'))('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
   it('and the states of routes are visible to the team that owns them, and to no other', async (context) => {
     const balancer = await open(build, context);
     await balancer.register('rival/1', ['taken.test', 'rival.test'], { port: await freePort() });
@@ -243,7 +246,7 @@ describe.for(only('haproxy'))('real requests through %s', { concurrent: true }, 
   });
 });
 
-describe.for(only('haproxy', 'nginx'))('real requests through %s', { concurrent: true }, ([, build]) => {
+describe.for(only('haproxy', 'nginx'))('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
   it("are counted for the manual's hand-written template", async (context) => {
     const balancer = await open(build, context);
     const { directory, confDir, httpPort, store } = balancer;

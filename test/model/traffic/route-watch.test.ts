@@ -87,6 +87,20 @@ describe('a finding', () => {
     expect(play([20, { rate: 1 }, { rate: 1 }, {}])).toEqual(['route,0,1']);
   });
 
+  it.for([10, 30, 60])('does not follow from timeouts that reach a restarted instance %d ticks late', (delay) => {
+    const [old, restarted] = [{ rate: 0.3 }, { incarnation: 'new' }];
+    expect(play([30, old, old], [delay, old, restarted], [300, old, { ...old, ...restarted }])).toEqual([]);
+  });
+
+  it('does not follow from a shared outage that begins when another instance restarts', () => {
+    const [outage, restarted] = [{ rate: 0.4 }, { incarnation: 'new' }];
+    expect(play([60, {}, {}], [60, outage, { ...outage, ...restarted }], [300, {}, restarted])).toEqual([]);
+  });
+
+  it('is made about an older instance once a restarted one has settled', () => {
+    expect(play([1, {}, {}], [80, { rate: 0.3 }, { incarnation: 'new' }])).toEqual(['0']);
+  });
+
   it('blames the route, and no instance, for a shared outage', () => {
     expect(play([30, {}, {}], [30, { rate: 0.9 }, { rate: 0.9 }], [400, {}, {}])).toEqual(['route', '']);
   });
