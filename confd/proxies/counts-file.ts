@@ -23,6 +23,8 @@ export function chooseCountsFile(
   isPreview: boolean,
 ): CountsFile {
   if (name === 'haproxy' || configured === '') return { path: '' };
+  // The temporary directory is removed on exit, and a printed configuration must stay valid.
+  if (isPreview && standalone && configured === undefined) return { path: '' };
   const path = configured ?? (standalone ? join(standalone.runDir, 'counts') : PACKAGED_FILES[name]);
   try {
     const directory = dirname(path);
