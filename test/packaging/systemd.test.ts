@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
+import { rosterctlMain } from '../support/roster.ts';
 import { PortMap } from './port-map.ts';
 import { fetchStatus, startRosterCommand } from './roster-command.ts';
 import { readUnitCommand, SYSTEMD_DIRECTORY, UNITS } from './units.ts';
@@ -69,7 +70,9 @@ describe('the systemd units', () => {
      * subdirectory.
      */
     async function start(unit: string, host: string, change = (text: string) => text) {
-      const { args, env } = readUnitCommand(unit);
+      const { args, env: examples } = readUnitCommand(unit);
+      // The default CA is a public one.
+      const env = { ...examples, CONFD_ACME_DIRECTORY: 'https://127.0.0.1:14000/dir' };
       const adjust = (text: string) =>
         portMap.translate(
           change(text).replaceAll(/\/(?:etc|var\/lib)\//g, (path) => join(directory, host, path)),
@@ -103,6 +106,16 @@ describe('the systemd units', () => {
       for (const subdirectory of ['roster/services.d', 'confd/conf.d', 'confd/templates'])
         mkdirSync(join(etc, subdirectory), { recursive: true });
       writeFileSync(join(etc, 'roster/services.d/web.toml'), '[[service]]\nname = "web"\nip = "10.0.0.7"\nport = 80\n');
+      const keyFile = join(etc, 'roster/renderer.key');
+      execFileSync(process.execPath, [
+        rosterctlMain,
+        'config',
+        'encrypt',
+        '--secret-key-file',
+        keyFile,
+        '--new-key',
+        'k1',
+      ]);
       const rendered = join(directory, 'web.txt');
       writeFileSync(
         join(etc, 'confd/conf.d/web.toml'),
