@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 /** Entry point for rosterctl. Calls run.ts and exits when the command finishes. */
 import type { Writable } from 'node:stream';
-import { takeEnvironment } from '../lib/flags/token-variable.ts';
-import { handleOutputErrors } from '../lib/host/standard-streams.ts';
-import { listStopSignals, onStopRequest, signalToExitCode } from '../lib/host/stop-requests.ts';
+import { takeEnvironment } from '../client/flags/token-variable.ts';
+import { handleOutputErrors } from '../lib/cli/standard-streams.ts';
+import { listStopSignals, onStopRequest, signalToExitCode } from '../lib/process/stop-requests.ts';
 import { run } from './cli/run.ts';
 import { CommandError, Exit } from './context/context.ts';
 import { recoverRawInput } from './input/raw-input.ts';

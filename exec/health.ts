@@ -5,8 +5,8 @@
 import { networkInterfaces } from 'node:os';
 import type { Check } from '../health-checks/check.ts';
 import type { CheckDefinition } from '../health-checks/definition.ts';
-import type { Logger } from '../lib/host/log.ts';
-import { sleep, waitForAbort } from '../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../lib/async/wait.ts';
+import type { Logger } from '../lib/log/log.ts';
 
 export const PROBE_INTERVAL_MS = 50;
 const PROBE_TIMEOUT_MS = 1_000;

@@ -1,10 +1,10 @@
 /** Decides how to relay each signal that the wrapper receives to the wrapped command. */
 import { constants } from 'node:os';
 import { setImmediate } from 'node:timers/promises';
-import type { Signals } from '../lib/host/stop-requests.ts';
 import { readProcess } from '../lib/process/process-table.ts';
 import type { Program } from '../lib/process/program.ts';
 import type { SignalScope } from '../lib/process/signal-routing.ts';
+import type { Signals } from '../lib/process/stop-requests.ts';
 import { JOB_CONTROL_SIGNALS, type SharedTerminal, suspendSelf } from '../lib/process/terminal.ts';
 
 const STOP_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];

@@ -3,10 +3,10 @@
  * step.
  */
 
-import type { Logger } from '../lib/host/log.ts';
-import { StopSignalDebouncer } from '../lib/host/stop-requests.ts';
-import { sleep } from '../lib/host/wait.ts';
+import { sleep } from '../lib/async/wait.ts';
+import type { Logger } from '../lib/log/log.ts';
 import { type Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
+import { StopSignalDebouncer } from '../lib/process/stop-requests.ts';
 
 export interface StopOptions {
   program: Program;

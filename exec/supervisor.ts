@@ -3,13 +3,13 @@
  * environment; any other exit is left to the service manager. Can run as PID 1 in a container.
  */
 import type { Environment } from '../lib/flags/environment.ts';
-import { type Logger, toErrorMessage } from '../lib/host/log.ts';
-import { type Signals, signalToExitCode } from '../lib/host/stop-requests.ts';
+import { type Logger, toErrorMessage } from '../lib/log/log.ts';
 import { inheritDescriptors, withListenPid } from '../lib/process/descriptors.ts';
 import { startOrphanReaper } from '../lib/process/orphans.ts';
 import type { Exit } from '../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
 import type { SignalScope } from '../lib/process/signal-routing.ts';
+import { type Signals, signalToExitCode } from '../lib/process/stop-requests.ts';
 import { isInteractive, SharedTerminal, takesOverTerminal } from '../lib/process/terminal.ts';
 import type { Updater } from './config/updater.ts';
 import type { HealthWatch } from './health.ts';

@@ -6,8 +6,8 @@ import { lookup } from 'node:dns/promises';
 import { closeSync, openSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { devNull } from 'node:os';
-import { isForbiddenAddress } from '../lib/host/forbidden-address.ts';
-import { findLocalError } from '../lib/host/local-errors.ts';
+import { isForbiddenAddress } from '../lib/net/forbidden-address.ts';
+import { findLocalError } from '../lib/net/local-errors.ts';
 
 /** Resolves a check's host to one or more addresses to try. Rejects if they are all forbidden. */
 export type Resolver = (host: string) => Promise<readonly string[]>;

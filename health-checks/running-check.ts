@@ -1,5 +1,5 @@
 /** Runs a check until it is closed. The first probe starts immediately, and probes never overlap. */
-import { findLocalError } from '../lib/host/local-errors.ts';
+import { findLocalError } from '../lib/net/local-errors.ts';
 import {
   type Check,
   type CheckFailure,

@@ -37,15 +37,13 @@ export const CHUNK_GROUPS = [
   {
     name: 'core',
     test: matchSources(
-      /^(?:core\/(?:util|wire|rpc|errors)|lib\/flags\/(?:boolean|duration|environment)|lib\/grpc\/framing|lib\/host\/(?:wait|stop-requests|sleep)|client\/(?:key|history\/authors)\.)/,
+      /^(?:core\/(?:util|wire|rpc|errors)|lib\/flags\/(?:boolean|duration|environment)|lib\/grpc\/framing|lib\/(?:async\/wait|process\/stop-requests|host\/sleep)|client\/(?:key|history\/authors)\.)/,
     ),
     priority: 3,
   },
   {
     name: 'client',
-    test: matchSources(
-      /^(?:client\/(?!mirror\/(?!freshness)|recipes|discovery|live|config|text|presence)|lib\/flags\/connection)/,
-    ),
+    test: matchSources(/^client\/(?!mirror\/(?!freshness)|recipes|discovery|live|config|text|presence)/),
     priority: 2,
   },
   // Entry points must stay out of every group, or importing the group would run them.

@@ -1,7 +1,7 @@
 /** Idle containers on a user-specified Docker engine. */
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { DockerEngine } from '../../lib/host/docker/engine.ts';
+import { DockerEngine } from '../../lib/docker/engine.ts';
 
 const FIRST_PORT = 20_000;
 

@@ -4,7 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { Client } from '../../client/index.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { Histogram } from '../support/histogram.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';

@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { median } from '../support/histogram.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';

@@ -1,4 +1,4 @@
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { readCpuSeconds } from '../support/proc.ts';
 
 export const WAIT_TIMEOUT_MS = 300_000;

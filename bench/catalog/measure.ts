@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { waitForIdle } from '../agents/wait-until.ts';
 import { median } from '../support/histogram.ts';
 import { readMemory, readPreciseCpuMs } from '../support/proc.ts';

@@ -1,6 +1,6 @@
 /** Loads both load balancers in turns of a second, so that a slow period on the host affects both. */
 import { rpcs } from '../../core/rpc/table.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { formatHost, isServed, startApplication } from '../routes/application.ts';
 import { listDescendants, startCpuMeter } from '../routes/processes.ts';
 import { buildPuts } from '../routes/proxies.ts';

@@ -1,6 +1,6 @@
 /** Sends requests at a fixed rate, which wrk cannot. */
 import { Agent, get } from 'node:http';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import type { Load } from '../routes/wrk.ts';
 
 const CONNECTIONS = 16;

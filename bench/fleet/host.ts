@@ -5,7 +5,7 @@
 import { Client, type ClientOptions } from '../../client/etcd/client.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { shuffleEndpoints } from '../../client/transport/endpoint-set.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { startAgent } from '../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../registrator/agent/overrides.ts';
 import { OnDemandCatalog } from '../../registrator/catalog/on-demand.ts';

@@ -1,7 +1,7 @@
 /** The benchmark phases, in execution order. */
 import { rpcs } from '../../core/rpc/table.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { monotonicMs } from '../../lib/host/boot.ts';
-import { sleep } from '../../lib/host/wait.ts';
 import { formatNumber } from '../report/tables.ts';
 import { Histogram } from '../support/histogram.ts';
 import { hashPassword, LOCAL_ENDPOINTS, withPartition } from './cluster.ts';

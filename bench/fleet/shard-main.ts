@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { prepareJoin } from '../../client/enrollment/join.ts';
 import type { ClientOptions } from '../../client/etcd/client.ts';
 import { monotonicMs } from '../../lib/host/boot.ts';
-import { silentLogger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/log/log.ts';
 import { AGENT_ENDPOINTS, resolveCertificateFiles } from './cluster.ts';
 import { type Host, startHost } from './host.ts';
 import { formatHostname, PASSWORD, type Plan, resolveJoinFile, resolveStateDir, resolveUsername } from './plan.ts';

@@ -3,7 +3,7 @@
 import { prefixRange } from '../../client/kv/key.ts';
 import { RosterError } from '../../core/errors.ts';
 import { FilterType } from '../../core/wire/messages.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';

@@ -1,5 +1,5 @@
 import { getPriority, setPriority } from 'node:os';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { readTotalCpuSeconds } from './meter.ts';
 
 const SAMPLE_MS = 20;

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Client } from '../../client/etcd/client.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { Histogram } from '../support/histogram.ts';
 import { steadyPort } from '../support/ports.ts';
 import { readCpuSeconds, readMemory, readPreciseCpuMs } from '../support/proc.ts';

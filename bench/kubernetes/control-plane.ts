@@ -7,8 +7,8 @@ import type { IncomingMessage } from 'node:http';
 import https from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { findFreePort } from '../../lib/host/free-port.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
+import { findFreePort } from '../../lib/net/free-port.ts';
 
 const START_TIMEOUT_MS = 180_000;
 const LOG_CHARS_MAX = 4_000;

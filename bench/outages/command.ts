@@ -3,7 +3,7 @@
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { parseCount, parseNames } from '../support/flags.ts';
 import { findUnmetRequirement } from '../support/sandbox.ts';
 import { SYSTEMS, type SystemName } from './discovery.ts';

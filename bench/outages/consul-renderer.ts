@@ -3,7 +3,7 @@
  * It allows stale reads, and leaves the files unchanged while the query fails.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { runCommand } from './host.ts';
 import { PROXIES, type ReverseProxy } from './proxies.ts';
 

@@ -1,5 +1,5 @@
 /** Runs one scenario on a site under traffic, and counts the failed requests. */
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { describeOverload, type MachineLoad, monitorLoad } from './overload.ts';
 import { PROXIES, type ProxyName } from './proxies.ts';
 import type { Scenario } from './scenarios.ts';

@@ -1,6 +1,6 @@
 /** The failures to inject. Each scenario is identical for both systems, apart from the `Discovery` operations. */
 import { rmSync } from 'node:fs';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { INSTANCE_PORT } from './discovery.ts';
 import type { Site } from './site.ts';
 

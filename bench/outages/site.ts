@@ -1,6 +1,6 @@
 /** A running site: a store host, three service hosts and a proxy host. */
 import { fileURLToPath } from 'node:url';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { DEFAULT_POLICY } from '../../model/rollouts/policy.ts';
 import { startConsul } from './consul.ts';
 import { type Discovery, type Hosts, INSTANCE_PORT, type SystemName } from './discovery.ts';

@@ -1,5 +1,5 @@
 /** The phases of a trial. */
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { median } from '../support/histogram.ts';
 import { formatHost, startApplication } from './application.ts';
 import { measureBaseline, savePreviousState } from './baseline.ts';

@@ -1,5 +1,5 @@
 /** The conditions that a trial waits for, each with a timeout. */
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { readProcess } from '../../lib/process/process-table.ts';
 import { isServed } from './application.ts';
 import { startCpuMeter } from './processes.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { rpcs } from '../../core/rpc/table.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { readEtcdVersion } from '../support/etcd-binary.ts';
 import { parseCount } from '../support/flags.ts';

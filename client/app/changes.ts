@@ -5,7 +5,7 @@
 import type { RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { onAbort } from '../../lib/async/wait.ts';
 import { fetchAuthors } from '../history/authors.ts';
 import { checkCallOptions, createOptionNameCheck } from '../kv/call-options.ts';
 import { keyBytes, resolveWatchRange } from '../kv/key.ts';

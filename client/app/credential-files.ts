@@ -1,6 +1,7 @@
 /** Credential file loaders for applications, with runtime argument validation for JavaScript callers. */
-import * as files from '../../lib/host/credential-files.ts';
-import type { Pem } from '../../lib/host/pem.ts';
+
+import type { Pem } from '../../lib/tls/pem.ts';
+import * as files from '../credentials/credential-files.ts';
 import { createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
 
 const checkOptions = createOptionNameCheck<files.ReloadOptions>({ onProblem: 'call' });

@@ -9,7 +9,7 @@
 import type { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { onAbort, withChildSignal } from '../../lib/host/wait.ts';
+import { onAbort, withChildSignal } from '../../lib/async/wait.ts';
 import { type InstanceKey, parseRegistration, splitInstanceKey } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';

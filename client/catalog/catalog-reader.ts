@@ -3,9 +3,9 @@
  * the state.
  */
 import type { KeyValue } from '../../core/wire/messages.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { sleep } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import {
   CatalogState,
   type InstanceKey,

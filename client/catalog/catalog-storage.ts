@@ -1,9 +1,9 @@
 /** Persists a reader's catalog to disk without slowing the reader down. */
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { replaceFile } from '../../lib/host/replace-file.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { replaceFile } from '../../lib/files/replace-file.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import {
   parseSavedCatalog,
   type SavedCatalog,

@@ -1,6 +1,6 @@
 /** A live view of the service instances that `roster registrator` registers. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { type Logger, silentLogger } from '../../lib/host/log.ts';
+import { type Logger, silentLogger } from '../../lib/log/log.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import { parseSavedCatalog } from '../../model/holds/saved-catalog.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';

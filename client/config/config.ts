@@ -9,7 +9,7 @@ import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { sleep, withChildSignal } from '../../lib/host/wait.ts';
+import { sleep, withChildSignal } from '../../lib/async/wait.ts';
 import { belongsToLayer, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlainObject } from '../../model/config/tree.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';

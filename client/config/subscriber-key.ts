@@ -1,7 +1,7 @@
 /** Maintains an instance's status report for one configuration in the store. */
 import { randomUUID } from 'node:crypto';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
-import { Backoff } from '../../lib/host/wait.ts';
+import { Backoff } from '../../lib/async/wait.ts';
 import type { SubscriberReport } from '../../model/releases/report.ts';
 import type { Member } from '../../model/rollouts/records.ts';
 import type { EtcdClient } from '../kv/api.ts';

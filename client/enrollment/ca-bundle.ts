@@ -1,7 +1,7 @@
 /** Fetches a cluster's CA certificates, and identifies them by fingerprint. */
 import { createHash, X509Certificate } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { CERTIFICATE_PATTERN } from '../../lib/host/trust-anchors.ts';
+import { CERTIFICATE_PATTERN } from '../../lib/tls/trust-anchors.ts';
 import { Client } from '../etcd/client.ts';
 import { CredentialCalls } from '../etcd/credentials.ts';
 import type { TlsOptions } from '../transport/tls.ts';

@@ -3,9 +3,9 @@
  * that the store has forgotten registers the same hash again, so every step is safe to repeat.
  */
 import { type ErrorCode, hasCode, RosterError } from '../../core/errors.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { withTimeout } from '../../lib/host/wait.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { withTimeout } from '../../lib/async/wait.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { CredentialCalls } from '../etcd/credentials.ts';
 import type { Endpoint } from '../transport/endpoint.ts';
 import { shuffleEndpoints } from '../transport/endpoint-set.ts';

@@ -4,9 +4,9 @@ import { join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { formatHostName } from '../../core/wire/credentials.ts';
-import { readJoinFile } from '../../lib/host/credential-files.ts';
-import type { JoinSettings, JoinToken } from '../../lib/host/join-token.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
+import { readJoinFile } from '../credentials/credential-files.ts';
+import type { JoinSettings, JoinToken } from '../credentials/join-token.ts';
 import type { ManagedTlsOptions } from '../transport/tls.ts';
 import { type Authorities, formatAuthorities } from './ca-bundle.ts';
 import {

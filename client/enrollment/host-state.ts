@@ -7,13 +7,13 @@ import * as fs from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
+import { replaceFile } from '../../lib/files/replace-file.ts';
 import { readBootId } from '../../lib/host/boot.ts';
-import { type JoinSettings, parseJoinSettings } from '../../lib/host/join-token.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
-import { readFileOrEmpty } from '../../lib/host/read-file.ts';
-import { replaceFile } from '../../lib/host/replace-file.ts';
-import { generateSecret, isSecret } from '../../lib/host/token-secret.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
+import { type JoinSettings, parseJoinSettings } from '../credentials/join-token.ts';
+import { generateSecret, isSecret } from '../credentials/token-secret.ts';
 import { type Authorities, formatAuthorities, parseAuthorities } from './ca-bundle.ts';
 
 export interface SavedCluster {

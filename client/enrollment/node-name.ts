@@ -4,8 +4,8 @@
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
 import { classifyOrigin, type Machine, readMachineId, toOrigin } from '../../lib/host/machine-id.ts';
-import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 import { isString, parseObjectOrEmpty } from '../../model/json.ts';
 import { saveStateFile } from './host-state.ts';
 

@@ -1,7 +1,7 @@
 /** A step that all of a client's calls wait for. They share each attempt and its backoff, so they cannot add load. */
 import { GrpcStatus, isPermanent, otherError, RosterError } from '../../core/errors.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, sleep, withTimeout } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { canceledError } from '../transport/endpoint.ts';
 
 /** Backoff bounds after a rejection, which lasts until an operator acts or a name becomes free. */

@@ -31,7 +31,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../../core/wire/messages.ts';
-import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import { Backoff, onAbort, sleep } from '../../lib/async/wait.ts';
 import type {
   CallOptions,
   CallTarget,

@@ -1,7 +1,7 @@
 /** Learns that a client's credential has been revoked or has expired, without polling: members then end its streams. */
 import { isPermanent, type RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { onAbort } from '../../lib/async/wait.ts';
 import { PersistentStream } from '../transport/persistent-stream.ts';
 import { type Client, getEndpointSet } from './client.ts';
 

@@ -11,7 +11,7 @@ import {
   type RevocationListResponse,
   type RevokedCertificate,
 } from '../../core/wire/credentials.ts';
-import { generateSecret, hashSecret } from '../../lib/host/token-secret.ts';
+import { generateSecret, hashSecret } from '../credentials/token-secret.ts';
 import type { CallTarget } from '../kv/api.ts';
 import type { Client } from './client.ts';
 

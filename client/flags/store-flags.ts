@@ -6,6 +6,16 @@ import type { Command } from 'commander';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { toFlagParser } from '../../lib/cli/values.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
+import type { Logger } from '../../lib/log/log.ts';
+import type { HostOptions } from '../enrollment/host-identity.ts';
+import { prepareJoin } from '../enrollment/join.ts';
+import { formatAgentAuthor } from '../etcd/author-name.ts';
+import { Client } from '../etcd/client.ts';
+import type { MemberFallback } from '../transport/endpoint-set.ts';
+import { KnownMembers } from '../transport/known-members.ts';
+import type { Credentials } from '../transport/login.ts';
+import type { TlsOptions } from '../transport/tls.ts';
 import {
   type ConnectionSettings,
   DEFAULT_ENDPOINT,
@@ -15,18 +25,8 @@ import {
   splitEndpoints,
   TOKEN_FILE_HELP,
   withEtcdctlVariables,
-} from '../../lib/flags/connection.ts';
-import type { Environment } from '../../lib/flags/environment.ts';
-import { JOIN_FILE_HELP, type JoinFlags, selectJoinFile } from '../../lib/flags/join-file.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import type { HostOptions } from '../enrollment/host-identity.ts';
-import { prepareJoin } from '../enrollment/join.ts';
-import { formatAgentAuthor } from '../etcd/author-name.ts';
-import { Client } from '../etcd/client.ts';
-import type { MemberFallback } from '../transport/endpoint-set.ts';
-import { KnownMembers } from '../transport/known-members.ts';
-import type { Credentials } from '../transport/login.ts';
-import type { TlsOptions } from '../transport/tls.ts';
+} from './connection.ts';
+import { JOIN_FILE_HELP, type JoinFlags, selectJoinFile } from './join-file.ts';
 
 export type StoreFlags = ConnectionSettings & JoinFlags;
 

@@ -1,7 +1,7 @@
 /** Retry and timeout helpers for calls that must ride out a store outage until they are aborted. */
 import { GrpcStatus, isTransient, otherError, type RosterError } from '../../core/errors.ts';
-import { retry } from '../../lib/host/retry.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { retry } from '../../lib/async/retry.ts';
+import { onAbort } from '../../lib/async/wait.ts';
 import type { CallOptions } from './api.ts';
 
 /**

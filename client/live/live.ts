@@ -5,8 +5,8 @@
 import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, isTransient, otherError } from '../../core/errors.ts';
-import { Notifier } from '../../lib/host/notifier.ts';
-import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import { Notifier } from '../../lib/async/notifier.ts';
+import { Backoff, onAbort, sleep } from '../../lib/async/wait.ts';
 import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
 import type { TailOptions } from '../mirror/mirror.ts';
 import { type Snapshot, SnapshotFile } from './snapshot-file.ts';

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { replaceFile } from '../../lib/host/replace-file.ts';
+import { replaceFile } from '../../lib/files/replace-file.ts';
 import { tryParseJson } from '../../model/json.ts';
 
 const FORMAT_VERSION = 1;

@@ -3,8 +3,8 @@
  * enough.
  */
 import { RosterError } from '../../core/errors.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import type { HeartbeatGroup } from '../kv/api.ts';
 import { isMaskedRejection } from '../transport/login.ts';
 import { LagError } from '../watch/lag-error.ts';

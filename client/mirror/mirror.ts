@@ -6,7 +6,7 @@
 import { isTransient, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
-import { Backoff, sleep, waitForAbort, withChildSignal } from '../../lib/host/wait.ts';
+import { Backoff, sleep, waitForAbort, withChildSignal } from '../../lib/async/wait.ts';
 import type { EtcdClient, HeartbeatGroup, WatchHeartbeat, WatchItem } from '../kv/api.ts';
 import { annotateDenial, isDenial } from '../kv/denial.ts';
 import type { KeyRange } from '../kv/key.ts';

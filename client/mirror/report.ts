@@ -1,5 +1,5 @@
 /** Shared formatting of freshness for logs, health endpoints, status commands and metrics. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { type Freshness, FreshnessTracker, type StaleCause } from './freshness.ts';
 
 /** The readers in a process, by name. The value is undefined for a reader that is not running. */

@@ -4,7 +4,7 @@
  */
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../core/errors.ts';
-import { Backoff, onAbort, sleep, waitForAbort, withChildSignal, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, onAbort, sleep, waitForAbort, withChildSignal, withTimeout } from '../../lib/async/wait.ts';
 import type { CallOptions, EtcdClient, WatchOptions } from '../kv/api.ts';
 import { isDenial } from '../kv/denial.ts';
 import { keyBytes } from '../kv/key.ts';

@@ -7,8 +7,8 @@
  */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { ROSTER_VERSION } from '../../core/util/roster-version.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../lib/async/wait.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { encodeUtf8 } from '../../model/byte-text.ts';
 import {
   formatNodeKey,

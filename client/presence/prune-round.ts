@@ -1,7 +1,7 @@
 /** Lets one process at a time prune the leftovers under a prefix. See model/pruning.ts. */
 import { hasCode, RosterError } from '../../core/errors.ts';
 import type { Compare } from '../../core/wire/messages.ts';
-import { withTimeout } from '../../lib/host/wait.ts';
+import { withTimeout } from '../../lib/async/wait.ts';
 import { formatPruneClaimKey, PRUNE_INTERVAL_SECONDS } from '../../model/pruning.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';

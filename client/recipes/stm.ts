@@ -5,7 +5,7 @@
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { asBuffer, type ByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
-import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../lib/async/wait.ts';
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../kv/api.ts';
 import { CALL_OPTION_NAMES, checkCallback, createOptionNameCheck } from '../kv/call-options.ts';
 import { encodeValue, keyBytes } from '../kv/key.ts';

@@ -1,5 +1,5 @@
 /** Reads the host's default routes to find the interfaces that reach other networks. */
-import { readFileOrEmpty } from '../../lib/host/read-file.ts';
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
 
 export interface DefaultRoute {
   readonly interface: string;

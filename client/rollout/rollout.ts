@@ -4,8 +4,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import { isTransient } from '../../core/errors.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/async/wait.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
 import {
   decideStart,

@@ -4,8 +4,8 @@ import { type FileHandle, realpath, stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { readSmallFile } from '../../lib/host/read-file.ts';
-import { replaceFile } from '../../lib/host/replace-file.ts';
+import { readSmallFile } from '../../lib/files/read-file.ts';
+import { replaceFile } from '../../lib/files/replace-file.ts';
 import { SecretKeys } from './secret-keys.ts';
 
 const GROUP_READ = 0o040;

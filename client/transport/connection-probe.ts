@@ -5,8 +5,8 @@
 import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import tls from 'node:tls';
-import { buildTlsOptions } from '../../lib/host/pem.ts';
-import { allowsPurpose } from '../../lib/host/trust-anchors.ts';
+import { buildTlsOptions } from '../../lib/tls/pem.ts';
+import { allowsPurpose } from '../../lib/tls/trust-anchors.ts';
 import { type Address, toSocketAddress } from './address.ts';
 import { buildTlsConnectOptions, type ManagedTlsOptions, type TlsOptions } from './tls.ts';
 

@@ -5,7 +5,7 @@
 
 import { randomInt } from 'node:crypto';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { type ConnectionOptions, canceledError, Endpoint } from './endpoint.ts';
 import type { DialRace } from './grpc/channel.ts';
 import type { KnownMembers } from './known-members.ts';

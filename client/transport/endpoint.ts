@@ -5,7 +5,7 @@
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ClientRpc } from '../../core/rpc/rpc.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { onAbort } from '../../lib/async/wait.ts';
 import { type Address, parseEndpoint, toSocketAddress } from './address.ts';
 import { verifyCluster, WrongClusterError } from './cluster-identity.ts';
 import { diagnoseConnectionFailure } from './connection-probe.ts';

@@ -4,9 +4,9 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { MemberListResponse } from '../../core/wire/messages.ts';
-import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
-import { readFileOrEmpty } from '../../lib/host/read-file.ts';
-import { replaceFile } from '../../lib/host/replace-file.ts';
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
+import { replaceFile } from '../../lib/files/replace-file.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../lib/log/log.ts';
 import { type Address, parseEndpoint } from './address.ts';
 import { isMemberAddress, selectMemberUrls } from './member-urls.ts';
 

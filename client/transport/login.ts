@@ -4,8 +4,8 @@
  */
 import { type ErrorCode, GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { isSecret, parseApiToken, SECRET_PREFIX } from '../../lib/host/token-secret.ts';
-import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, sleep, withTimeout } from '../../lib/async/wait.ts';
+import { isSecret, parseApiToken, SECRET_PREFIX } from '../credentials/token-secret.ts';
 import { canceledError, type Endpoint } from './endpoint.ts';
 
 /** Backoff bounds for logins after the server reports too many requests. */

@@ -1,8 +1,8 @@
 /** Keeps the known members up to date over the connection that a client already has. Never connects by itself. */
 import { isPermanent } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { KnownMembers, MemberUrls } from './known-members.ts';
 import type { Login } from './login.ts';

@@ -2,7 +2,7 @@
 import { lookup } from 'node:dns/promises';
 import { BlockList, isIP } from 'node:net';
 import type { Member } from '../../core/wire/messages.ts';
-import { isForbiddenAddress } from '../../lib/host/forbidden-address.ts';
+import { isForbiddenAddress } from '../../lib/net/forbidden-address.ts';
 import { type Address, parseEndpoint } from './address.ts';
 
 /** Maximum number of learned URLs, well above the size of any cluster. */

@@ -4,7 +4,7 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ClientRpc } from '../../core/rpc/rpc.ts';
-import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import { Backoff, onAbort, sleep } from '../../lib/async/wait.ts';
 import type { Duplex, StreamOptions } from './endpoint.ts';
 import type { EndpointSet } from './endpoint-set.ts';
 

@@ -1,8 +1,8 @@
 /** Checks whether an address accepts TCP connections. */
 import { connect } from 'node:net';
-import { isForbiddenAddress } from '../../lib/host/forbidden-address.ts';
-import { findLocalError } from '../../lib/host/local-errors.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { onAbort } from '../../lib/async/wait.ts';
+import { isForbiddenAddress } from '../../lib/net/forbidden-address.ts';
+import { findLocalError } from '../../lib/net/local-errors.ts';
 import type { ProbeResult } from '../../model/holds/catalog-state.ts';
 
 /** Long enough for two SYN retransmissions, so that a single lost packet does not hide an instance. */

@@ -5,8 +5,8 @@
 
 import nodeTls, { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import { buildTlsOptions, checkPem, type Pem } from '../../lib/host/pem.ts';
-import { buildServerNameOptions } from '../../lib/host/server-name.ts';
+import { buildTlsOptions, checkPem, type Pem } from '../../lib/tls/pem.ts';
+import { buildServerNameOptions } from '../../lib/tls/server-name.ts';
 
 /** The certificates and verification settings for encrypted connections. */
 export interface TlsOptions extends Pem {

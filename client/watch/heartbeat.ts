@@ -9,8 +9,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import { Backoff, sleep, withChildSignal } from '../../lib/host/wait.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { Backoff, sleep, withChildSignal } from '../../lib/async/wait.ts';
 import type { CallOptions, HeartbeatGroup } from '../kv/api.ts';
 import { isDenial } from '../kv/denial.ts';
 import { HEARTBEAT_INTERVAL_MS, type RevisionSample, type Watch } from './watch.ts';

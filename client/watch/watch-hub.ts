@@ -7,7 +7,7 @@ import { errorFromText, GrpcStatus, otherError, RosterError } from '../../core/e
 import { rpcs } from '../../core/rpc/table.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { WatchRequest, WatchResponse } from '../../core/wire/messages.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { onAbort } from '../../lib/async/wait.ts';
 import type { EndpointSet } from '../transport/endpoint-set.ts';
 import { PersistentStream } from '../transport/persistent-stream.ts';
 import { Heartbeat, type HeartbeatHost } from './heartbeat.ts';

@@ -4,7 +4,7 @@
  */
 
 import { readSecretKeys } from '../../client/secrets/key-file.ts';
-import { silentLogger, toErrorMessage } from '../../lib/host/log.ts';
+import { silentLogger, toErrorMessage } from '../../lib/log/log.ts';
 import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
 import { findRolloutConflict } from '../render/rollout-conflict.ts';

@@ -3,13 +3,13 @@
  * Restarts the renderer when the settings are reloaded. The caller handles signals.
  */
 import { resolveSrv } from 'node:dns/promises';
+import { readTlsFiles } from '../../client/credentials/credential-files.ts';
 import { Client } from '../../client/etcd/client.ts';
+import { omitToken, takeEnvironment } from '../../client/flags/token-variable.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { omitToken, takeEnvironment } from '../../lib/flags/token-variable.ts';
-import { readTlsFiles } from '../../lib/host/credential-files.ts';
-import { type Logger, silentLogger, toErrorMessage } from '../../lib/host/log.ts';
-import { checkPem } from '../../lib/host/pem.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../lib/log/log.ts';
+import { checkPem } from '../../lib/tls/pem.ts';
 import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { SecretKeyFile } from '../keys/secret-key-file.ts';

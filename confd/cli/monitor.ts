@@ -7,9 +7,9 @@ import { formatHoldMetrics, type HoldStatus } from '../../client/catalog/report.
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import { createRouter, json, type Reply } from '../../lib/http/router.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
 import type { CertificateStatus } from '../routes/https/site-certificates.ts';

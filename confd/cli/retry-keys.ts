@@ -4,8 +4,8 @@
  */
 
 import { isTransient } from '../../core/errors.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { retry } from '../../lib/host/retry.ts';
+import { retry } from '../../lib/async/retry.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import type { KeySourceFactory } from '../keys/key-source.ts';
 

@@ -1,10 +1,10 @@
 /** Reads confd.toml. */
 import { decodeText } from '../../core/util/decode-text.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { readSmallFile } from '../../lib/files/read-file.ts';
 import { type FlagLayer, type LazyFlagValue, parseValue } from '../../lib/flags/table.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
-import { readSmallFile } from '../../lib/host/read-file.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { SETTINGS, type Setting } from './settings-table.ts';
 
 /** Rejects with a UsageError if the file is unreadable or invalid. */

@@ -1,10 +1,11 @@
 /** All `roster confd` settings, including those inherited from confd: names, types and `--help` text. */
+
+import { TOKEN_FILE_HELP } from '../../client/flags/connection.ts';
+import { JOIN_FILE_HELP } from '../../client/flags/join-file.ts';
 import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { TOKEN_FILE_HELP } from '../../lib/flags/connection.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { wrapWords } from '../../lib/flags/help.ts';
-import { JOIN_FILE_HELP } from '../../lib/flags/join-file.ts';
 import type { Flag, FlagTable } from '../../lib/flags/table.ts';
 import { choice, flag, list, literal } from '../../lib/flags/values.ts';
 import { defineProxyFlags, ROUTE_FLAGS } from '../proxies/flags.ts';

@@ -4,16 +4,16 @@
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
-import { UsageError } from '../../core/util/usage-error.ts';
 import {
   DEFAULT_ENDPOINT,
   selectAuthMethod,
   splitEndpoints,
   withEtcdctlVariables,
-} from '../../lib/flags/connection.ts';
+} from '../../client/flags/connection.ts';
+import { selectJoinFile } from '../../client/flags/join-file.ts';
+import type { LogFormat, LogLevel } from '../../core/util/log-options.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { selectJoinFile } from '../../lib/flags/join-file.ts';
 import {
   type FlagLayer,
   mergeLayers,

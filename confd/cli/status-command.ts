@@ -1,7 +1,7 @@
 /** `roster confd status`: prints the status of a running renderer as a table. */
 import { request } from 'node:http';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import type { StatusReport } from './monitor.ts';
 import { parseListenFlag, readSettings } from './settings.ts';
 

@@ -5,8 +5,8 @@
  */
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { type MirrorClient, readAndConfirm, waitForChange } from '../../client/mirror/mirror.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { Notifier } from '../../lib/host/notifier.ts';
+import { Notifier } from '../../lib/async/notifier.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { type Deletion, describeDeletion } from '../../model/releases/deletion.ts';
 import type { Values } from '../../model/releases/values.ts';
 import { DeletionLookup, type Lookup, type LookupClient } from './deletion-lookup.ts';

@@ -4,7 +4,7 @@ import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import {
   type InstanceKey,
   parseRegistration,

@@ -6,7 +6,7 @@
 import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { DeletedPrefixes } from './deleted-prefixes.ts';
 import type { Change, KeyTree } from './key-tree.ts';
 import type { CanaryOverlay } from './releases.ts';

@@ -1,7 +1,7 @@
 /** The key mirror for a renderer that can take part in canaries. */
 import type { EtcdClient } from '../../client/kv/api.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { waitForAbort, withChildSignal } from '../../lib/host/wait.ts';
+import { waitForAbort, withChildSignal } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import type { KeySource, KeySourceFactory } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';

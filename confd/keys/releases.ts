@@ -13,8 +13,8 @@ import { RETRY_MIN_MS, readAndConfirm, waitForChange } from '../../client/mirror
 import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { Backoff } from '../../lib/host/wait.ts';
+import { Backoff } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
 import { type Assignment, assignRelease, loadCanaryChanges } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';

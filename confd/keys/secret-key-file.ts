@@ -3,7 +3,7 @@
  */
 import { KEY_FILE_POLL_MS, readFileStamp, readSecretKeys } from '../../client/secrets/key-file.ts';
 import { SecretKeys } from '../../client/secrets/secret-keys.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 
 export class SecretKeyFile {
   readonly #file: string;

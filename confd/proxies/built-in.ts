@@ -1,8 +1,9 @@
 /** Renders a built-in template outside the renderer, for given sites. */
-import type { CertificateSet, RoutedSite, RouteSource } from '../../lib/go-template/routes.ts';
+
 import { KeyTree } from '../keys/key-tree.ts';
 import { Reader } from '../keys/reader.ts';
 import { NameCache } from '../templates/name-lookups.ts';
+import type { CertificateSet, RoutedSite, RouteSource } from '../templates/sources/routes.ts';
 import { compileTemplate } from '../templates/template-engine.ts';
 import { TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
 import type { Includes } from './includes/include-files.ts';

@@ -4,7 +4,7 @@
  */
 import { accessSync, closeSync, constants, fchownSync, lstatSync, openSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import type { ProxyOptions } from './common/settings.ts';
 
 /** The proxies' packages create these directories, and they survive a reboot. */

@@ -1,10 +1,10 @@
 /** Provides the template of a proxy's resource: the user's `routes.tmpl` if it exists, and otherwise the built-in one. */
 import { stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import type { Logger } from '../../lib/host/log.ts';
-import { ProblemLog } from '../../lib/host/problem-log.ts';
-import { readFileOrEmpty } from '../../lib/host/read-file.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
+import type { Logger } from '../../lib/log/log.ts';
+import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { REPORTED_ITEMS_MAX, type RoutingReport, type UnservedHost } from '../../model/routing-report.ts';
 import type { Refusals } from '../routes/refusals.ts';
 import type { RouteCatalog } from '../routes/route-catalog.ts';

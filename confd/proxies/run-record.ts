@@ -2,8 +2,8 @@
 import { readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { replaceStateFile } from '../../lib/host/replace-file.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
+import { replaceStateFile } from '../../lib/files/replace-file.ts';
 import { sendSignal } from '../../lib/process/process-group.ts';
 import { isRunning, listProcesses, type ProcessInfo, readArguments } from '../../lib/process/process-table.ts';
 import { isString, parseObjectOrEmpty } from '../../model/json.ts';

@@ -2,12 +2,12 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
 import { describeCommandFailure, runCommand } from '../../lib/process/command.ts';
 import { groupBy } from '../../model/grouping.ts';
 import { NO_OPTIONS } from '../../model/routes/options.ts';
 import { formatRouteKey, isWildcard } from '../../model/routes/route.ts';
 import { formatUpstreamName } from '../../model/routes/upstream.ts';
+import type { RoutedSite, SiteRoute } from '../templates/sources/routes.ts';
 import { renderBuiltIn } from './built-in.ts';
 import type { TemplateOptions } from './common/setup.ts';
 import { type IncludeTexts, isSnippetKey, resolveInclude } from './includes/include-files.ts';

@@ -1,7 +1,8 @@
 /** Builds the dot of a proxy's template. Each field is computed only if the template reads it. */
-import type { RouteSource } from '../../lib/go-template/routes.ts';
-import type { TemplateData } from '../../lib/go-template/template-data.ts';
+
 import type { Refusals } from '../routes/refusals.ts';
+import type { TemplateData } from '../templates/go/template-data.ts';
+import type { RouteSource } from '../templates/sources/routes.ts';
 import { listHttpsHosts } from './caddy/https-hosts.ts';
 import type { ChallengeData } from './common/challenge.ts';
 import { groupSites } from './common/host-groups.ts';

@@ -1,7 +1,7 @@
 /** `confirm_reload`: verifies that the service has loaded its files, which delivering a signal does not prove. */
-import { DockerEngine, parseEngineAddress } from '../../lib/host/docker/engine.ts';
-import { locateEngine } from '../../lib/host/docker/locate.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { DockerEngine, parseEngineAddress } from '../../lib/docker/engine.ts';
+import { locateEngine } from '../../lib/docker/locate.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import type { CommandResult } from '../../lib/process/command.ts';
 import { observeHaproxy } from './haproxy/observer.ts';
 import { tailContainerLog, tailLocalLog } from './nginx/log.ts';

@@ -1,5 +1,5 @@
 /** Applies the server changes in a rewritten file to the running HAProxy. */
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { planChanges } from './haproxy/changes.ts';
 import { HaproxyRuntime } from './haproxy/runtime.ts';

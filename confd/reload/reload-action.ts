@@ -5,11 +5,11 @@
 import { readFile } from 'node:fs/promises';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
-import { parseEngineAddress } from '../../lib/host/docker/engine.ts';
-import { locateEngine } from '../../lib/host/docker/locate.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
-import { buildTlsOptions } from '../../lib/host/pem.ts';
+import { parseEngineAddress } from '../../lib/docker/engine.ts';
+import { locateEngine } from '../../lib/docker/locate.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { type Command, type CommandResult, formatCommand, runCommand } from '../../lib/process/command.ts';
+import { buildTlsOptions } from '../../lib/tls/pem.ts';
 import { expandCommandPlaceholders } from './placeholders.ts';
 import type { ChildSpec } from './supervised-child.ts';
 

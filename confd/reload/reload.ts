@@ -1,7 +1,7 @@
 /** Runs one reload: its action, its confirmation, then the probes of all affected resources. */
 
-import type { Logger } from '../../lib/host/log.ts';
-import { onAbort, sleep } from '../../lib/host/wait.ts';
+import { onAbort, sleep } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { type Command, describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';

@@ -1,5 +1,5 @@
 /** The service that a group of resources reloads: its reload action, its confirmations, and its process if it is a child. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { observeReload } from './confirmation.ts';
 import type { Verdict } from './observe/observation.ts';

@@ -3,8 +3,8 @@
  * restarts it when it exits. The child inherits the renderer's stdout and stderr.
  */
 import type { StdioOptions } from 'node:child_process';
-import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
+import { Backoff, sleep, withTimeout } from '../../lib/async/wait.ts';
+import { type Logger, silentLogger } from '../../lib/log/log.ts';
 import { type Command, type CommandResult, formatCommand } from '../../lib/process/command.ts';
 import { describeExit, type Exit } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';

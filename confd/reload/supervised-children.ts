@@ -2,7 +2,7 @@
  * Registry of `exec_cmd` child processes. They survive a settings reload: the new renderer adopts every child that it
  * still has a resource for, without restarting it.
  */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { type ChildSpec, SupervisedChild } from './supervised-child.ts';
 
 export class SupervisedChildren {

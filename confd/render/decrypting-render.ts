@@ -6,7 +6,7 @@
  * also produces.
  */
 import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { containsCiphertext } from '../../model/config/encrypted-value.ts';
 import type { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';

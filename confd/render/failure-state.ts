@@ -1,6 +1,6 @@
 /** The current failure of a target. A repeated failure is logged at debug level only. */
 
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { Failure, FailureStage, RendererHooks } from '../events.ts';
 
 export class FailureState {

@@ -2,7 +2,7 @@
  * The files that are replaced together: all files of a resource with top-level fields, and otherwise a single file.
  * Performs the file operations that reload/machine.ts asks for. None of its methods rejects.
  */
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { Failure } from '../events.ts';
 import type { Disk, SetResult } from '../reload/machine.ts';

@@ -1,5 +1,5 @@
 /** Runs reload/machine.ts for one group: performs its steps on the files and the service, and reports their outcomes. */
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { groupBy } from '../../model/grouping.ts';
 import {
   findNextTickMs,

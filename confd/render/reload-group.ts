@@ -2,7 +2,7 @@
  * Schedules the renders of the resources that share a reload; a resource without one gets its own group. Each pass
  * renders all changed members at a single revision, and offers the output to reload-driver.ts. Groups run independently.
  */
-import { Backoff } from '../../lib/host/wait.ts';
+import { Backoff } from '../../lib/async/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
 import { Service, type ServiceSettings } from '../reload/service.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';

@@ -3,7 +3,7 @@
  * version.
  */
 
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import type { FailureStage } from '../events.ts';
 import { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';

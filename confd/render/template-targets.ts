@@ -3,7 +3,7 @@
  * removes targets as the names change, and enforces key limits.
  */
 
-import { ProblemLog } from '../../lib/host/problem-log.ts';
+import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';

@@ -1,5 +1,5 @@
 /** Looks up user and group IDs in /etc/passwd and /etc/group. */
-import { readFileOrEmpty } from '../../lib/host/read-file.ts';
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
 
 function lookupAccountId(file: string, name: string): number | undefined {
   for (const line of readFileOrEmpty(file).split('\n')) {

@@ -1,7 +1,8 @@
 /** A route is never served without its options. It answers 503 instead, and the report says why. */
-import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
+
 import { isProtected } from '../../model/routes/options.ts';
 import { REPORTED_ITEMS_MAX, type RefusedRoute } from '../../model/routing-report.ts';
+import type { RoutedSite, SiteRoute } from '../templates/sources/routes.ts';
 
 /** The reason for each route's name. */
 export type Refusals = ReadonlyMap<string, string>;

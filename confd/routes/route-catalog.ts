@@ -1,8 +1,7 @@
 /** Derives a renderer's routes from its instances. Does nothing until a template asks for them. */
 import { join } from 'node:path';
-import type { CertificateSet, RoutedSite } from '../../lib/go-template/routes.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { ProblemLog } from '../../lib/host/problem-log.ts';
+import type { Logger } from '../../lib/log/log.ts';
+import { ProblemLog } from '../../lib/log/problem-log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import {
@@ -17,6 +16,7 @@ import { formatRoute, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
 import { arrangeSites } from '../../model/routes/sites.ts';
 import { buildRouteTable, type RouteTable } from '../../model/routes/table.ts';
 import { REPORTED_ITEMS_MAX, type RoutePolicy, type RoutingReport } from '../../model/routing-report.ts';
+import type { CertificateSet, RoutedSite } from '../templates/sources/routes.ts';
 import { type HttpsOptions, SiteCertificates } from './https/site-certificates.ts';
 import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';

@@ -1,8 +1,8 @@
 /** Remembers each route for an hour after its last instance has left, also across restarts. */
 import { readFile } from 'node:fs/promises';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { replaceStateFile } from '../../lib/host/replace-file.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { replaceStateFile } from '../../lib/files/replace-file.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { isObject, isString, parseObjectOrEmpty } from '../../model/json.ts';
 import type { Claim } from '../../model/routes/claims.ts';
 import { formatRoute, formatRouteKey, parseRouteOrPlaceholder } from '../../model/routes/route.ts';

@@ -3,8 +3,8 @@
  * proxy may have stopped since, may not include the file, or may prefer a hand-written site.
  */
 import { request } from 'node:http';
-import type { Logger } from '../../lib/host/log.ts';
-import { ProblemLog } from '../../lib/host/problem-log.ts';
+import type { Logger } from '../../lib/log/log.ts';
+import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { REPORTED_ITEMS_MAX, type UnservedHost } from '../../model/routing-report.ts';
 import {
   describeUnreachable,

@@ -1,10 +1,10 @@
 /** Converts sites to the data that templates see. */
 import { createHash } from 'node:crypto';
-import type { RoutedSite, SiteRoute } from '../../lib/go-template/routes.ts';
 import type { Claim } from '../../model/routes/claims.ts';
 import { formatRouteKey } from '../../model/routes/route.ts';
 import type { Site } from '../../model/routes/sites.ts';
 import { formatUpstreamName, listServers, repeatByWeight } from '../../model/routes/upstream.ts';
+import type { RoutedSite, SiteRoute } from '../templates/sources/routes.ts';
 
 /** Claims are reused until their service changes. */
 const routeViews = new WeakMap<Claim, SiteRoute>();

@@ -5,7 +5,7 @@ import { NodeRecords } from '../../client/catalog/node-records.ts';
 import { DENIED_RETRY_MS } from '../../client/kv/denial.ts';
 import { prefixRange } from '../../client/kv/key.ts';
 import { mirror, type TailOptions } from '../../client/mirror/mirror.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { resolveNodeName } from '../../model/fleet/catalog-node.ts';
 import { KnownNodes, type NodeAspect } from '../../model/fleet/known-nodes.ts';
 import { formatNodePrefix, NODES_PREFIX } from '../../model/fleet/node-record.ts';

@@ -2,7 +2,7 @@
  * Node access for one synchronous render, by the rules of the agent's Consul API. Until the node records are loaded,
  * nodes are inferred from their instances, and the render is repeated.
  */
-import type { CatalogEntry, CatalogSource, CheckView, NodeView, ServiceView } from '../../lib/go-template/catalog.ts';
+
 import { excerpt, GoCallError } from '../../lib/go-template/errors.ts';
 import { type CatalogNode, DEFAULT_DATACENTER, deriveNode, resolveNodeName } from '../../model/fleet/catalog-node.ts';
 import { listServerInstances } from '../../model/fleet/consul-entries.ts';
@@ -11,6 +11,7 @@ import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { groupBy } from '../../model/grouping.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { computeAggregatedStatus } from '../../model/services/consul-view.ts';
+import type { CatalogEntry, CatalogSource, CheckView, NodeView, ServiceView } from '../templates/sources/catalog.ts';
 import { DATACENTER_KEY, NODE_LIST_KEY, toNodeKey } from './node-catalog.ts';
 import { createPermissionError, type ServiceCatalog } from './service-catalog.ts';
 

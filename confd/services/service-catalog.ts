@@ -8,9 +8,9 @@ import { type MirrorClient, readAndConfirm } from '../../client/mirror/mirror.ts
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
+import { Notifier } from '../../lib/async/notifier.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { Notifier } from '../../lib/host/notifier.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { InstanceChange, SettleResult } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';

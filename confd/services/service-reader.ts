@@ -5,14 +5,14 @@
 
 import { formatDirectory, LAYOUT_ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import type { CertificateSet, RoutedSite, RouteSource } from '../../lib/go-template/routes.ts';
-import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
 import { compareText, sortText } from '../../lib/text/go-path.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { Reader } from '../keys/reader.ts';
 import type { ServedRoutes } from '../routes/route-catalog.ts';
+import type { CertificateSet, RoutedSite, RouteSource } from '../templates/sources/routes.ts';
+import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../templates/sources/services.ts';
 import { collectTags } from './list-index.ts';
 import { NodeReader } from './node-reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';

@@ -1,11 +1,12 @@
 /** An instance as templates see it. Fields are computed on use, because a render reads few of them. */
-import type { CatalogEntry } from '../../lib/go-template/catalog.ts';
+
 import type { GoCallError } from '../../lib/go-template/errors.ts';
-import type { ServiceInstance } from '../../lib/go-template/services.ts';
 import { resolveNodeName } from '../../model/fleet/catalog-node.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { computeConsulStatus } from '../../model/services/consul-view.ts';
 import { formatEndpoint, type Instance, parseWeightAttribute } from '../../model/services/instance.ts';
+import type { CatalogEntry } from '../templates/sources/catalog.ts';
+import type { ServiceInstance } from '../templates/sources/services.ts';
 
 export class TemplateInstance implements ServiceInstance {
   readonly entry: CatalogEntry;

@@ -1,5 +1,5 @@
 /** Warns once per service if a filter cannot match address-only instances, such as those registered by 0.2.0 agents. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { mergeRecords } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
 

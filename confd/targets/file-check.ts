@@ -5,7 +5,7 @@ import { FormatError } from '../../lib/formats/format-error.ts';
 import { parseJson } from '../../lib/formats/json.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import { parseYaml } from '../../lib/formats/yaml.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import { expandCommandPlaceholders } from '../reload/placeholders.ts';
 import { type RedactionPolicy, redactResult } from '../reload/redact-output.ts';

@@ -6,7 +6,7 @@
 import { constants as fsConstants } from 'node:fs';
 import { link, open, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ignoreMissing } from '../../lib/host/file-calls.ts';
+import { ignoreMissing } from '../../lib/files/file-operations.ts';
 import { exists, getErrorCode, removeTarget, stageFile, swapTarget, type TargetState } from './target.ts';
 
 /** Symlink target that indicates that there was no previous file. */

@@ -1,7 +1,7 @@
 /** Removes staged files (target.ts) that a killed process left next to its targets. */
 import { lstat, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ignoreMissing } from '../../lib/host/file-calls.ts';
+import { ignoreMissing } from '../../lib/files/file-operations.ts';
 
 /** A staged file older than this cannot belong to a running check, so the process that wrote it was killed. */
 export const STALE_STAGE_MS = 10 * 60_000;

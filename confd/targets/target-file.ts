@@ -5,7 +5,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { RedactionPolicy } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';

@@ -11,7 +11,7 @@ import { randomBytes } from 'node:crypto';
 import { constants as fsConstants, type Stats } from 'node:fs';
 import { type FileHandle, mkdir, open, readlink, rm, unlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { fsync, selectFileOperations } from '../../lib/host/file-calls.ts';
+import { fsync, selectFileOperations } from '../../lib/files/file-operations.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { GroupCommit } from './group-commit.ts';
 

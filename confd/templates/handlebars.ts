@@ -7,7 +7,7 @@ import Handlebars from 'handlebars';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { TemplateCall, TemplateOutline } from '../../lib/go-template/outline.ts';
 import { Output } from '../../lib/go-template/output.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { BadPatternError } from '../../lib/text/glob.ts';
 import { sortText } from '../../lib/text/go-path.ts';
 import { type KeyPair, ReadError, type Reader } from '../keys/reader.ts';

@@ -3,8 +3,8 @@
  * after {@link NameCache.resolve}. As in confd, an unresolvable name yields an empty result.
  */
 import { lookup, Resolver } from 'node:dns/promises';
+import { withTimeout } from '../../lib/async/wait.ts';
 import type { NameLookups, ServiceRecord } from '../../lib/go-template/function.ts';
-import { withTimeout } from '../../lib/host/wait.ts';
 
 /** Timeout for a single lookup. */
 export const LOOKUP_TIMEOUT_MS = 5_000;

@@ -1,8 +1,8 @@
 import type { NameLookups } from '../../lib/go-template/function.ts';
-import type { RouteSource } from '../../lib/go-template/routes.ts';
-import type { ServiceSource } from '../../lib/go-template/services.ts';
-import type { TemplateData } from '../../lib/go-template/template-data.ts';
 import type { KeyPair } from '../keys/reader.ts';
+import type { TemplateData } from './go/template-data.ts';
+import type { RouteSource } from './sources/routes.ts';
+import type { ServiceSource } from './sources/services.ts';
 
 /** Render inputs other than the keys. */
 export interface RenderInputs {

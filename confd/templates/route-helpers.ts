@@ -1,7 +1,7 @@
 /** `routes` and `certificates` for Handlebars templates. */
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import { countRouteSteps, type RouteSource } from '../../lib/go-template/routes.ts';
 import { getRenderBudget } from './render-budget.ts';
+import { countRouteSteps, type RouteSource } from './sources/routes.ts';
 import { createEmptyRecord, HelperError } from './text-helpers.ts';
 
 function readRoutes<T>(name: string, source: RouteSource | undefined, run: (source: RouteSource) => T): T {

@@ -1,5 +1,5 @@
 /** Determines whether a template lists services, without rendering it. */
-import { findListingFunctions } from '../../lib/go-template/dialects.ts';
+import { findListingFunctions } from './go/dialects.ts';
 import type { CompiledTemplate } from './template-engine.ts';
 
 const INSTANCE_FUNCTIONS = findListingFunctions('instances');

@@ -1,13 +1,13 @@
 /** `service` and `services` for Handlebars templates. */
 import { GoCallError } from '../../lib/go-template/errors.ts';
+import { getRenderBudget } from './render-budget.ts';
 import {
   hasPort,
   type ServiceFilter,
   type ServiceInstance,
   type ServiceSource,
   toTaggedQuery,
-} from '../../lib/go-template/services.ts';
-import { getRenderBudget } from './render-budget.ts';
+} from './sources/services.ts';
 import { createBareRecord, createEmptyRecord, expectString, HelperError } from './text-helpers.ts';
 
 /** Budget cost of converting one instance. */

@@ -3,11 +3,11 @@
  * inode changes, and recompiled when its content changes.
  */
 import { join, resolve } from 'node:path';
-import { findIncludedFiles } from '../../lib/go-template/include.ts';
-import { readWholeFile, statFile } from '../../lib/host/file-calls.ts';
-import { waitUntilSettled } from '../../lib/host/settled.ts';
+import { readWholeFile, statFile } from '../../lib/files/file-operations.ts';
+import { waitUntilSettled } from '../../lib/files/settled.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import type { EngineSetting } from './engine-choice.ts';
+import { findIncludedFiles } from './go/include.ts';
 import { findPartialNames, TemplateError } from './handlebars.ts';
 import { appearsToListInstances, listsInstances } from './service-calls.ts';
 import { type CompiledTemplate, compileTemplate } from './template-engine.ts';

@@ -1,11 +1,10 @@
 /**
  * Compiles template files in either language and adds the language to their errors. The engines are handlebars.ts and
- * go-template/.
+ * go/.
  */
 
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import type { TemplateOutline } from '../../lib/go-template/outline.ts';
-import { GoTemplate } from '../../lib/go-template/template.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { Reader } from '../keys/reader.ts';
 import {
@@ -15,6 +14,7 @@ import {
   type EngineSetting,
   hasHandlebarsExtension,
 } from './engine-choice.ts';
+import { GoTemplate } from './go/template.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';
 import type { RenderInputs } from './render-inputs.ts';
 

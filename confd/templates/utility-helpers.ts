@@ -7,11 +7,11 @@ import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { Budget } from '../../lib/go-template/budget.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
-import { findInterfaceAddress } from '../../lib/go-template/interface-address.ts';
 import { findFirstMatch, PatternError, replacePattern } from '../../lib/go-template/pattern.ts';
-import { quotingFunctions } from '../../lib/go-template/word-quoting.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { trimSpace } from '../../lib/text/runes.ts';
+import { findInterfaceAddress } from './go/interface-address.ts';
+import { quotingFunctions } from './go/word-quoting.ts';
 import { getRenderBudget } from './render-budget.ts';
 import { expectString, getLength, HelperError, type HelperFunction, isTruthy } from './text-helpers.ts';
 

@@ -1,7 +1,8 @@
 /** Reads the proxies' counts once per tick, and keeps the findings and totals of their routes. It never changes a proxy. */
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { ProblemLog } from '../../lib/host/problem-log.ts';
-import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
+import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { describeFinding } from '../../model/traffic/finding-text.ts';
 import type { Finding } from '../../model/traffic/records.ts';
 import { type ObservedInstance, RouteWatch } from '../../model/traffic/route-watch.ts';

@@ -3,12 +3,17 @@
  * precedence.
  */
 import { type Command, Option } from 'commander';
+import {
+  DEFAULT_ENDPOINT,
+  resolveTokenSettings,
+  splitEndpoints,
+  TOKEN_FILE_HELP,
+} from '../../client/flags/connection.ts';
 import type { Credentials } from '../../client/transport/login.ts';
 import { parseBooleanVariable } from '../../lib/flags/boolean.ts';
-import { DEFAULT_ENDPOINT, resolveTokenSettings, splitEndpoints, TOKEN_FILE_HELP } from '../../lib/flags/connection.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import { toEnvVarName } from '../../lib/flags/environment.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { loadTlsOptions, readCredentials } from '../connection/credentials.ts';
 import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../connection/select-context.ts';
 import { CommandError, type Context, Exit, type Globals, type Io } from '../context/context.ts';

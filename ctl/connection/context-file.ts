@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, isAbsolute, join } from 'node:path';
-import { toErrorMessage } from '../../lib/host/log.ts';
-import { replaceFile } from '../../lib/host/replace-file.ts';
+import { replaceFile } from '../../lib/files/replace-file.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { CommandError, type Io } from '../context/context.ts';
 
 export const CONTEXTS_MAX = 100;

@@ -1,7 +1,5 @@
 /** Converts connection settings to client options, using rosterctl's exit codes and password prompt. */
-import type { Credentials } from '../../client/transport/login.ts';
-import type { TlsOptions } from '../../client/transport/tls.ts';
-import { UsageError } from '../../core/util/usage-error.ts';
+
 import {
   type AuthSettings,
   type ConnectionSettings,
@@ -9,8 +7,11 @@ import {
   loadTls,
   selectAuthMethod,
   splitUser,
-} from '../../lib/flags/connection.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+} from '../../client/flags/connection.ts';
+import type { Credentials } from '../../client/transport/login.ts';
+import type { TlsOptions } from '../../client/transport/tls.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 
 /** Prompts on the terminal with `question` if no password was provided. */

@@ -1,10 +1,10 @@
 /** Reports the freshness of a long-running command on standard error and, with `--listen`, over HTTP. */
 import { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { describeFreshness, formatFreshnessMetrics, reportHealth } from '../../client/mirror/report.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
 import { parseListenAddress } from '../../lib/http/address.ts';
 import { listenHttp } from '../../lib/http/listener.ts';
 import { createRouter, json } from '../../lib/http/router.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
 
 const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4';

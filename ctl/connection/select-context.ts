@@ -1,6 +1,7 @@
 /** Decides which saved context a command uses, and combines it with the command's own flags. */
+
+import type { TlsSettings } from '../../client/flags/connection.ts';
 import type { TlsOptions } from '../../client/transport/tls.ts';
-import type { TlsSettings } from '../../lib/flags/connection.ts';
 import { CommandError, type ContextRequest, Exit, type Io } from '../context/context.ts';
 import { getContext, readContextFile, type SavedContext } from './context-file.ts';
 import { loadTlsOptions } from './credentials.ts';

@@ -1,12 +1,12 @@
 /** Shared command context: streams, global flags, exit codes and a client whose module is loaded on demand. */
 import type { Readable, Writable } from 'node:stream';
+import type { TlsSettings } from '../../client/flags/connection.ts';
 import type { Client, TlsOptions } from '../../client/index.ts';
 import type { ConnectionOptions } from '../../client/transport/endpoint.ts';
 import type { MemberFallback } from '../../client/transport/endpoint-set.ts';
 import type { Credentials } from '../../client/transport/login.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { assert } from '../../core/util/assert.ts';
-import type { TlsSettings } from '../../lib/flags/connection.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Format } from './format.ts';
 import { findContextHint, findErrorHint } from './hints.ts';

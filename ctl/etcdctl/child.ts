@@ -1,7 +1,7 @@
 /** Runs the user-supplied commands for watch, exec-watch and lock, with additional environment variables. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
-import { omitToken } from '../../lib/flags/token-variable.ts';
+import { omitToken } from '../../client/flags/token-variable.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context/context.ts';
 import { humanizeBytes } from '../output/text.ts';

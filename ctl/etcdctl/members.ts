@@ -5,7 +5,7 @@
 
 import { lookup } from 'node:dns/promises';
 import { shell } from '../../core/util/shell-words.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
 
 /** An entry in the cluster's member list. The name is empty until the member first starts. */

@@ -1,7 +1,7 @@
 /** Terminal prompts, with hidden input for passwords. Without a terminal, prompts fail instead of blocking. */
 import { createInterface } from 'node:readline';
-import { readHiddenLine } from '../../lib/host/hidden-input.ts';
-import { REPLACEMENT_CHARACTER } from '../../lib/host/raw-process.ts';
+import { readHiddenLine } from '../../lib/cli/hidden-input.ts';
+import { REPLACEMENT_CHARACTER } from '../../lib/cli/raw-process.ts';
 import { CommandError, type Context, Exit, type Io } from '../context/context.ts';
 
 /** Reads a line without echoing it. Rejects with a CommandError if there is no terminal. */

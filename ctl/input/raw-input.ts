@@ -4,7 +4,7 @@
  * arguments they convert back to bytes. All other arguments must be valid text.
  */
 import type { Command } from 'commander';
-import { REPLACEMENT_CHARACTER, readArgumentBytes, readEnvBytes } from '../../lib/host/raw-process.ts';
+import { REPLACEMENT_CHARACTER, readArgumentBytes, readEnvBytes } from '../../lib/cli/raw-process.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 import { goQuote } from './go-text.ts';

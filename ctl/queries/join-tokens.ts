@@ -4,7 +4,7 @@ import { type Authorities, parseAuthorities } from '../../client/enrollment/ca-b
 import type { CredentialCalls } from '../../client/etcd/credentials.ts';
 import { isActive } from '../../core/auth/credential-rules.ts';
 import { type Credential, CredentialKind } from '../../core/wire/credentials.ts';
-import { BACKDATE_MS } from '../../lib/host/trust-anchors.ts';
+import { BACKDATE_MS } from '../../lib/tls/trust-anchors.ts';
 
 export const OUTDATED_TOKENS = "join tokens predate the cluster's CA and cannot enroll hosts";
 export const OUTDATED_TOKENS_REMEDY = 'Replace them with rosterctl token create --join, and revoke the old ones.';

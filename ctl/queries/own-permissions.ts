@@ -2,6 +2,7 @@
  * Determines which prefixes the current user can read, so that a command can return partial results instead of failing.
  */
 import { X509Certificate } from 'node:crypto';
+import { isSecret } from '../../client/credentials/token-secret.ts';
 import { CredentialCalls } from '../../client/etcd/credentials.ts';
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import { readJwtUser } from '../../client/transport/jwt.ts';
@@ -9,7 +10,6 @@ import { resolveSecret } from '../../client/transport/login.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
 import { PermissionType } from '../../core/wire/messages.ts';
-import { isSecret } from '../../lib/host/token-secret.ts';
 import type { Context, Globals } from '../context/context.ts';
 
 const grantedPrefixCache = new WeakMap<Context, Promise<ByteString[]>>();

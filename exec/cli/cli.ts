@@ -10,6 +10,7 @@ import {
   resolveStoreSettings,
   type StoreFlags,
 } from '../../client/flags/store-flags.ts';
+import { takeEnvironment } from '../../client/flags/token-variable.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import {
   addLogFlags,
@@ -20,7 +21,6 @@ import {
   reportUsageError,
 } from '../../lib/cli/context.ts';
 import { createIntegerRangeParser } from '../../lib/cli/values.ts';
-import { takeEnvironment } from '../../lib/flags/token-variable.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { watchLocalHealth } from '../health.ts';
 import { Supervisor } from '../supervisor.ts';

@@ -12,7 +12,7 @@ import {
   toRepeatableParser,
 } from '../../lib/cli/values.ts';
 import { formatDuration } from '../../lib/flags/duration.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import {

@@ -1,7 +1,7 @@
 /** Builds a wrapped command's environment from its configuration. Error messages never include values. */
 
+import { omitToken } from '../../client/flags/token-variable.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { omitToken } from '../../lib/flags/token-variable.ts';
 import { containsCiphertext } from '../../model/config/encrypted-value.ts';
 import { EnvironmentError, toEnvironment } from '../../model/config/environment.ts';
 import type { ConfigLayer } from '../../model/config/layers.ts';

@@ -11,7 +11,7 @@ import type { Offer } from '../../client/rollout/offer.ts';
 import { type Fallback, Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { belongsToLayer } from '../../model/config/layers.ts';
 import { isCanaryTrack, matchesStamps } from '../../model/rollouts/change.ts';
 import type { CommandConfig } from './command-config.ts';

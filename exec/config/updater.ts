@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Environment } from '../../lib/flags/environment.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { PROBATION_MS } from '../../model/rollouts/policy.ts';
 import type { ChangeAction, CommandConfig } from './command-config.ts';
 

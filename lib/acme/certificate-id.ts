@@ -1,5 +1,5 @@
 import { AuthorityKeyIdentifierExtension, X509Certificate } from '../certificates/x509.ts';
-import { CERTIFICATE_PATTERN } from '../host/trust-anchors.ts';
+import { CERTIFICATE_PATTERN } from '../tls/trust-anchors.ts';
 
 /** The RFC 9773 ID of the first certificate in `pem`. Undefined if it is unreadable or has no authority key ID. */
 export function computeCertificateId(pem: string): string | undefined {

@@ -1,5 +1,5 @@
 /** Sends requests to the CA, with signatures and nonces (RFC 8555, section 6). */
-import { toErrorMessage } from '../host/log.ts';
+import { toErrorMessage } from '../log/log.ts';
 import { AcmeError } from './authority.ts';
 import { AuthorityClock } from './clock.ts';
 import { parseNonce, parseRetryAfter } from './headers.ts';

@@ -1,6 +1,7 @@
 /** An ACME client (RFC 8555 and RFC 9773). The X.509 library is slow to load, so import this file on demand. */
-import { toErrorMessage } from '../host/log.ts';
-import { withChildSignal, withTimeout } from '../host/wait.ts';
+
+import { withChildSignal, withTimeout } from '../async/wait.ts';
+import { toErrorMessage } from '../log/log.ts';
 import { openSession, type Session } from './account.ts';
 import { AcmeError, type Authority, CALL_TIMEOUT_MS, type Order, type RenewalWindow } from './authority.ts';
 import { Channel, type Post, type Reply } from './channel.ts';

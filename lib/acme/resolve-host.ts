@@ -1,6 +1,6 @@
 /** Resolves names that anyone who can register a route may choose, without tying up the thread pool. */
 import { lookup, Resolver } from 'node:dns/promises';
-import { withTimeout } from '../host/wait.ts';
+import { withTimeout } from '../async/wait.ts';
 
 const QUERY_TIMEOUT_MS = 1_000;
 const RESOLVE_TIMEOUT_MS = 2_500;

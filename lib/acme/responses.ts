@@ -1,5 +1,5 @@
 /** Validates the CA's resources (RFC 8555, section 7.1, and RFC 9773). Unknown fields are ignored. */
-import { CERTIFICATE_PATTERN } from '../host/trust-anchors.ts';
+import { CERTIFICATE_PATTERN } from '../tls/trust-anchors.ts';
 import { AcmeError, type Order } from './authority.ts';
 import { parseObject, toArray, toObject } from './json.ts';
 import { describeProblem } from './problems.ts';

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { isIP } from 'node:net';
-import { isForbiddenAddress } from '../host/forbidden-address.ts';
-import { withChildSignal, withTimeout } from '../host/wait.ts';
+import { withChildSignal, withTimeout } from '../async/wait.ts';
+import { isForbiddenAddress } from '../net/forbidden-address.ts';
 import { readBody } from './read-body.ts';
 import { type ResolveOptions, resolveHost } from './resolve-host.ts';
 

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { buildTrustOptions } from '../host/trust-anchors.ts';
+import { buildTrustOptions } from '../tls/trust-anchors.ts';
 import { readBody } from './read-body.ts';
 
 /** The largest responses are certificate chains, which take a few KiB. */

@@ -1,7 +1,7 @@
 /** Validates a certificate and its key as strictly as the proxies do, because they reject their whole file otherwise. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
-import { toErrorMessage } from '../host/log.ts';
+import { toErrorMessage } from '../log/log.ts';
 
 export const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 /** Debian's level, which rejects SHA-1 signatures and RSA keys under 2,048 bits. */

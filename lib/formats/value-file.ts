@@ -3,7 +3,7 @@
  * confd, which follows YAML 1.1: `yes` becomes `true` and `0644` becomes `420`.
  */
 import { decodeText } from '../../core/util/decode-text.ts';
-import { toErrorMessage } from '../host/log.ts';
+import { toErrorMessage } from '../log/log.ts';
 import { decodeValue, type KeyValueText } from '../text/byte-text.ts';
 import { formatPlain } from '../text/format-float.ts';
 import { detectFormat } from './detect-format.ts';

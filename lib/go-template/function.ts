@@ -1,9 +1,10 @@
 /** Types for template functions and the context they run in. */
+
+import type { TemplateData } from '../../confd/templates/go/template-data.ts';
+import type { RouteSource } from '../../confd/templates/sources/routes.ts';
+import type { ServiceSource } from '../../confd/templates/sources/services.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
-import type { RouteSource } from './routes.ts';
-import type { ServiceSource } from './services.ts';
-import type { TemplateData } from './template-data.ts';
 import type { GoValue } from './values.ts';
 
 /** Go parameter types. A missing value becomes nil for `any` and stays missing for `value`. */

@@ -1,5 +1,5 @@
 /** The host's boot ID and monotonic clock. */
-import { readFileOrEmpty } from './read-file.ts';
+import { readFileOrEmpty } from '../files/read-file.ts';
 
 /** Returns a string that changes with every boot; empty if the system has none. */
 export function readBootId(): string {

@@ -1,8 +1,8 @@
 /** Loads a listener's certificate from files. Replaced files take effect without a restart. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type Server } from 'node:tls';
-import { type Logger, toErrorMessage } from '../host/log.ts';
-import { buildTrustOptions } from '../host/trust-anchors.ts';
+import { type Logger, toErrorMessage } from '../log/log.ts';
+import { buildTrustOptions } from '../tls/trust-anchors.ts';
 
 /** How often the files are reread, in milliseconds. */
 const RELOAD_INTERVAL_MS = 10_000;

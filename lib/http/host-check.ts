@@ -5,7 +5,7 @@
 import type { RequestListener } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
-import { readFileOrEmpty } from '../host/read-file.ts';
+import { readFileOrEmpty } from '../files/read-file.ts';
 
 /** Names under these domains never belong to a public site. */
 const PRIVATE_DOMAINS = /\.(?:localhost|local|internal|home\.arpa)$/;

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { withTimeout } from '../host/wait.ts';
+import { withTimeout } from '../async/wait.ts';
 import { type Command, describeExit, type Exit, ProcessGroup } from './process-group.ts';
 
 export { type Command, formatCommand } from './process-group.ts';

@@ -2,7 +2,7 @@
  * Reaps orphaned processes, such as daemons started by a reload, when Roster is PID 1 in a container. Node.js reaps
  * only its own children, so this module calls libc's waitpid through koffi.
  */
-import type { Logger } from '../host/log.ts';
+import type { Logger } from '../log/log.ts';
 import { listProcesses } from './process-table.ts';
 
 /** Delay before a zombie counts as an orphan. Node.js reaps its own children much sooner. */

@@ -7,7 +7,7 @@
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
-import { sleep } from '../host/wait.ts';
+import { sleep } from '../async/wait.ts';
 import { isRunning, listProcesses, type ProcessInfo, readProcess } from './process-table.ts';
 
 /** A string runs through `/bin/sh -c`; an array runs without a shell. */

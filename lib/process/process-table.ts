@@ -2,7 +2,7 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
-import { readFileOrEmpty } from '../host/read-file.ts';
+import { readFileOrEmpty } from '../files/read-file.ts';
 
 export interface ProcessInfo {
   readonly pid: number;

@@ -3,8 +3,9 @@
  * However the run ends, any remaining processes are stopped, and the caller starts a replacement only after {@link
  * Program.allExited}.
  */
-import type { Logger } from '../host/log.ts';
-import { sleep, withTimeout } from '../host/wait.ts';
+
+import { sleep, withTimeout } from '../async/wait.ts';
+import type { Logger } from '../log/log.ts';
 import { readDisposition } from './disposition.ts';
 import {
   type Command,

@@ -7,9 +7,9 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
-import { SIGNAL_DEBOUNCE_MS } from '../host/stop-requests.ts';
-import { sleep } from '../host/wait.ts';
+import { sleep } from '../async/wait.ts';
 import { listProcesses, type ProcessInfo, readProcess } from './process-table.ts';
+import { SIGNAL_DEBOUNCE_MS } from './stop-requests.ts';
 
 export const JOB_CONTROL_SIGNALS: readonly string[] = ['SIGTSTP', 'SIGTTIN', 'SIGTTOU'];
 const POLL_MS = 10;

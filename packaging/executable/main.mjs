@@ -5,4 +5,4 @@
 import { basename } from 'node:path';
 
 if (basename(process.argv0).endsWith('ctl')) void import('../../ctl/main.ts');
-else void import('../../server/main.ts');
+else void import('../../cli/main.ts');

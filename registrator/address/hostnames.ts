@@ -1,6 +1,7 @@
 /** Periodically re-resolves registered hostnames. Services with the same hostname share lookups. */
-import type { Logger } from '../../lib/host/log.ts';
-import { withTimeout } from '../../lib/host/wait.ts';
+
+import { withTimeout } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Service } from '../service/service.ts';
 import { chooseAddress, LOOKUP_WAIT_MS, type Lookup, lookupAll, withResolvedAddress } from './resolve-hostname.ts';
 

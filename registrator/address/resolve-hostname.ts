@@ -1,7 +1,7 @@
 /** Resolves service hostnames for outputs that require an IP address. */
 import { lookup } from 'node:dns/promises';
 import { isIPv4 } from 'node:net';
-import { withTimeout } from '../../lib/host/wait.ts';
+import { withTimeout } from '../../lib/async/wait.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';
 import type { Service } from '../service/service.ts';
 import { isLinkLocal, isLoopback, isWildcard } from './host.ts';

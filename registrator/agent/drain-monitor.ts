@@ -9,8 +9,8 @@ import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import { del, get, getKeyValueAt, put, unchanged } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { RequestOp } from '../../core/wire/messages.ts';
-import type { Logger } from '../../lib/host/log.ts';
-import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import {

@@ -1,6 +1,6 @@
 /** Warns about names that would break a proxy's configuration when a template renders them. */
 import { findInvisibleCharacters } from '../../lib/formats/invisible.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Service } from '../service/service.ts';
 
 /**

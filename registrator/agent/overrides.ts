@@ -15,7 +15,7 @@ import { type RangeList, readAndConfirm, toLists, waitForChange } from '../../cl
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { stripPort } from '../../model/services/former-id.ts';

@@ -1,5 +1,5 @@
 /** Builds the records that show operators why services are failing and which keys they read (see `model/`). */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import {
   FAILED_CHECKS_MAX,
   FAILURES_MAX,

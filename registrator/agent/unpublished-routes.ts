@@ -1,5 +1,5 @@
 /** Reports routes that no renderer can see, because the agent does not or may not write the layout that holds them. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { hasRouteLayout, MISSING_ROUTE_LAYOUT, ROUTE_ROOT } from '../layouts/route-layout.ts';

@@ -5,8 +5,8 @@ import { DENIED_RETRY_MS } from '../../client/kv/denial.ts';
 import { prefixRange } from '../../client/kv/key.ts';
 import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
 import { SetIndex } from '../../core/util/set-index.ts';
-import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import { Notifier } from '../../lib/host/notifier.ts';
+import { Notifier } from '../../lib/async/notifier.ts';
+import { type Logger, silentLogger } from '../../lib/log/log.ts';
 import {
   type CatalogNode,
   computeNodeHealth,

@@ -8,7 +8,7 @@ import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
 import { SetIndex } from '../../core/util/set-index.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import { Catalog, type CatalogRoot, type CatalogStore, findRequiredRoot, type ListedInstance } from './catalog.ts';
 import type { ServiceLookup } from './service-lookup.ts';

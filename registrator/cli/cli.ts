@@ -5,10 +5,10 @@
 
 import { Command } from 'commander';
 import { addFallbackFlags, addStoreFlags } from '../../client/flags/store-flags.ts';
+import { takeEnvironment } from '../../client/flags/token-variable.ts';
 import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { redirectCommandOutput, reportUsageError } from '../../lib/cli/context.ts';
-import { takeEnvironment } from '../../lib/flags/token-variable.ts';
 import type { AgentCliContext } from './context.ts';
 import { parseRegistryUri, translateLegacyFlags } from './flags/registry-uri.ts';
 import { addServiceFlags } from './flags/service-flags.ts';

@@ -1,6 +1,6 @@
 /** `--dry-run`: compares the keys that the agent would write with those in the store. Writes nothing. */
 
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Entry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { type LeaseLookup, planWrites } from '../write/plan.ts';

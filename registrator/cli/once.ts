@@ -1,7 +1,7 @@
 /** Helpers for the `--once` exit code, which reports whether every discovered service was registered. */
 import { readdirSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { fullName, type Service } from '../service/service.ts';
 import { NO_ADDRESS_MESSAGE } from '../sources/docker/skipped-ports.ts';

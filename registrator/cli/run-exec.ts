@@ -27,7 +27,7 @@ import {
   toRepeatableParser,
 } from '../../lib/cli/values.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { findFreePort } from '../../lib/host/free-port.ts';
+import { findFreePort } from '../../lib/net/free-port.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { type ExecOptions, identifyService, runExec } from '../agent/command-agent.ts';
 import type { AgentCliContext } from './context.ts';

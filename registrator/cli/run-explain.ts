@@ -1,16 +1,16 @@
 /** `roster registrator explain NAME`: inspects a container or Kubernetes Service once and applies the agent's flags to it. */
 
+import { withEtcdctlVariables } from '../../client/flags/connection.ts';
+import { selectJoinFile } from '../../client/flags/join-file.ts';
 import { createMemberFallback, openStore, resolveStoreSettings } from '../../client/flags/store-flags.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { Heartbeats } from '../../health-checks/heartbeats.ts';
 import { createGuardedResolver } from '../../health-checks/resolver.ts';
 import type { CliContext } from '../../lib/cli/context.ts';
-import { withEtcdctlVariables } from '../../lib/flags/connection.ts';
+import { DockerEngine, EngineError, parseEngineAddress } from '../../lib/docker/engine.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
-import { selectJoinFile } from '../../lib/flags/join-file.ts';
-import { DockerEngine, EngineError, parseEngineAddress } from '../../lib/host/docker/engine.ts';
-import { silentLogger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/log/log.ts';
 import { hostAddresses } from '../address/host.ts';
 import { resolveContainerOptions } from '../agent/agent.ts';
 import { explainContainer } from '../explain/container.ts';

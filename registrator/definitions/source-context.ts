@@ -1,5 +1,5 @@
 import type { CheckContext } from '../../health-checks/definition.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { CheckStateStore } from '../health/monitor.ts';
 
 /** Agent settings and dependencies shared by all service sources. */

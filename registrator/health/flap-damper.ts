@@ -2,8 +2,9 @@
  * Delays the readmission of flapping instances, because each change can reload proxies across the fleet. Removals are
  * never delayed, nor is the last instance of a service, tag or zone.
  */
-import type { Logger } from '../../lib/host/log.ts';
-import { sleep } from '../../lib/host/wait.ts';
+
+import { sleep } from '../../lib/async/wait.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { listGroups, listServedGroups } from '../../model/holds/groups.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { Service } from '../service/service.ts';

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import type { Check, CheckState, Health } from '../../health-checks/check.ts';
 import { RunningCheck } from '../../health-checks/running-check.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { Service } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';

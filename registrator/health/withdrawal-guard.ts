@@ -3,7 +3,7 @@
  * together, the checks or a shared dependency are probably broken, and clients are better off with the last healthy
  * instances than with none.
  */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Service } from '../service/service.ts';
 
 /** The guard's decisions for failing services, keyed by `<name>/<id>`. */

@@ -1,5 +1,5 @@
 /** Builds the keys for every service in every layout. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Service } from '../service/service.ts';
 import type { Layout } from './layout.ts';
 import { LayoutError } from './template-layout.ts';

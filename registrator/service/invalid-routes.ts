@@ -1,5 +1,5 @@
 /** Explains the declared routes that readers skip. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { describeInvalidRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';
 import { sanitizeText } from './sanitize-text.ts';
 import type { Service } from './service.ts';

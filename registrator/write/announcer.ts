@@ -1,5 +1,5 @@
 /** Reports services that went up, moved or went down, after the store has acknowledged the change. */
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 import type { Entry } from '../layouts/entries.ts';
 import type { Service, ServiceChange } from '../service/service.ts';

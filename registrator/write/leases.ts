@@ -3,7 +3,7 @@
  * because the store deletes them all at once when the lease expires.
  */
 import type { KeepLeaseOptions, KeptLease } from '../../client/kv/api.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Registry } from './registries/registry.ts';
 
 /** Same limit as kube-apiserver. With more keys, etcd stalls when the lease expires. */

@@ -9,7 +9,7 @@ import { ignoreRejection, releaseAddresses } from '../../client/registration/add
 import type { MarkedInstance } from '../../client/registration/marker-contents.ts';
 import { type MarkerClient, MarkerWriter } from '../../client/registration/marker-writer.ts';
 import { isPermanent } from '../../core/errors.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
 import type { Entry } from '../layouts/entries.ts';

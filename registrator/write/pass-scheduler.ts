@@ -1,7 +1,7 @@
 /** Schedules the reconciler's passes and tracks the callers waiting for a pass. */
 import { RosterError } from '../../core/errors.ts';
-import { Notifier } from '../../lib/host/notifier.ts';
-import { onAbort } from '../../lib/host/wait.ts';
+import { Notifier } from '../../lib/async/notifier.ts';
+import { onAbort } from '../../lib/async/wait.ts';
 
 export interface PassTiming {
   /** How long to collect changes before writing them as a batch. */

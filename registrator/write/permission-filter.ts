@@ -4,7 +4,7 @@
  */
 import type { CallOptions } from '../../client/kv/api.ts';
 import type { RosterError } from '../../core/errors.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Entry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { Leases } from './leases.ts';

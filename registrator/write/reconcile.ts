@@ -6,8 +6,8 @@
 import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial, isDenial } from '../../client/kv/denial.ts';
 import { GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
-import { type Logger, toErrorMessage } from '../../lib/host/log.ts';
-import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../lib/async/wait.ts';
+import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import type { Entry } from '../layouts/entries.ts';

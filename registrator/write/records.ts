@@ -5,7 +5,7 @@
 import type { CallOptions } from '../../client/kv/api.ts';
 import { DENIED_RETRY_MS, isDenial } from '../../client/kv/denial.ts';
 import { RosterError } from '../../core/errors.ts';
-import { type Logger, silentLogger } from '../../lib/host/log.ts';
+import { type Logger, silentLogger } from '../../lib/log/log.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import type { Leases } from './leases.ts';

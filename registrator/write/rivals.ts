@@ -4,7 +4,7 @@
  */
 import type { CallOptions } from '../../client/kv/api.ts';
 import { RosterError } from '../../core/errors.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import type { Service } from '../service/service.ts';
 import type { Registry } from './registries/registry.ts';
 

@@ -1,6 +1,6 @@
 /** Formats store errors for the agent's operator. */
 import { RosterError } from '../../core/errors.ts';
-import { toErrorMessage } from '../../lib/host/log.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 
 /** Describes why a call failed, with a suggested fix if there is one. */
 export function describeStoreError(error: unknown, prefixes: readonly string[] = []): string {

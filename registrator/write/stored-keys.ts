@@ -1,7 +1,7 @@
 /** Caches the store keys relevant to this agent: the keys that it owns, and desired keys that another agent holds. */
 
 import type { CallOptions } from '../../client/kv/api.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseInstanceRecord } from '../../model/services/layout.ts';
 import { type Changes, pickChanged } from '../service/tracked-map.ts';

@@ -3,7 +3,7 @@
  * a reconciler while it is the leader.
  */
 import type { MarkerClient } from '../../client/registration/marker-writer.ts';
-import { withTimeout } from '../../lib/host/wait.ts';
+import { withTimeout } from '../../lib/async/wait.ts';
 import type { Registry } from './registries/registry.ts';
 
 /** `keep` leaves the instances in place until their leases expire. `restart` also keeps their hold markers. */

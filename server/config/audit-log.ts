@@ -4,8 +4,8 @@
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
+import { redactSecrets } from '../../client/credentials/token-secret.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { redactSecrets } from '../../lib/host/token-secret.ts';
 import type { Logger } from './log.ts';
 
 /** Maximum size of buffered lines, in characters. */

@@ -3,7 +3,7 @@
  * have no corresponding flags.
  */
 import { UsageError } from '../../core/util/usage-error.ts';
-import { readSmallFileSync } from '../../lib/host/read-file.ts';
+import { readSmallFileSync } from '../../lib/files/read-file.ts';
 
 const PASSWORD_VARIABLE = 'ETCD_ROOT_PASSWORD';
 const PASSWORD_FILE_VARIABLE = 'ETCD_ROOT_PASSWORD_FILE';

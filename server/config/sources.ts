@@ -5,6 +5,7 @@
  */
 import { decodeText } from '../../core/util/decode-text.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { readSmallFileSync } from '../../lib/files/read-file.ts';
 import { checkForComment, type Environment, toEnvVarName } from '../../lib/flags/environment.ts';
 import {
   type ArgumentKind,
@@ -15,7 +16,6 @@ import {
   parseValue,
   splitArguments,
 } from '../../lib/flags/table.ts';
-import { readSmallFileSync } from '../../lib/host/read-file.ts';
 import { type FileSetting, parseConfigFile } from './config-file.ts';
 import { parseEnvironmentFile } from './environment-file.ts';
 import type { LegacyFlag } from './legacy-flags.ts';

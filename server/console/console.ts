@@ -6,9 +6,9 @@
 
 import type { Context, Hono } from 'hono';
 import { createMiddleware } from 'hono/factory';
+import { describeTokenFault, isSecret } from '../../client/credentials/token-secret.ts';
 import { RosterError, rosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { describeTokenFault, isSecret } from '../../lib/host/token-secret.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { lacksClientCertificate } from '../api/http/access-control.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';

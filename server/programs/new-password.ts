@@ -1,6 +1,6 @@
 import { UsageError } from '../../core/util/usage-error.ts';
-import { readHiddenLine } from '../../lib/host/hidden-input.ts';
-import { REPLACEMENT_CHARACTER } from '../../lib/host/raw-process.ts';
+import { readHiddenLine } from '../../lib/cli/hidden-input.ts';
+import { REPLACEMENT_CHARACTER } from '../../lib/cli/raw-process.ts';
 
 /** Far more than bcrypt accepts. */
 const INPUT_LENGTH_MAX = 4096;

@@ -12,7 +12,7 @@ import * as m from '../../core/wire/messages.ts';
 import { resolvePlan } from '../../core/wire/plan.ts';
 import { isChunkedReply } from '../../lib/grpc/call/chunked-reply.ts';
 import type { Method } from '../../lib/grpc/call/service.ts';
-import { silentLogger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/log/log.ts';
 import type { Catalog } from '../../registrator/catalog/catalog.ts';
 import { REQUEST_BYTES_MAX, STREAMS_MAX, serveXds, type XdsServer } from '../../registrator/serve/xds/server.ts';
 import { TOTAL_NAMES_MAX, XdsUsage } from '../../registrator/serve/xds/usage.ts';
@@ -233,10 +233,10 @@ it('limits connections on every server', () => {
   // A server created with no arguments is only used to find a free port.
   const exemptions: Readonly<Record<string, string>> = {
     'server/api/listeners/client-listeners.ts': 'never listens; http2/listener.ts passes connections to it',
-    'server/programs/dev/demo-service.ts': 'part of the demo',
+    'cli/dev/demo-service.ts': 'part of the demo',
     'server/transport/tls/tls-server.ts': 'limits handshakes; its owners limit connections',
   };
-  const unlimited = ['server', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
+  const unlimited = ['cli', 'server', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
     .flatMap((directory) =>
       readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name)),
     )

@@ -11,7 +11,7 @@ import { ListenerGroup } from '../../server/transport/listen/listen.ts';
  */
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const sources = ['server', 'core', 'client', 'ctl', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
+const sources = ['cli', 'server', 'core', 'client', 'ctl', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
   .flatMap((directory) =>
     readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name)),
   )
@@ -29,7 +29,7 @@ const EXEMPTIONS: Readonly<Record<string, string>> = {
   'server/api/listeners/client-listeners.ts':
     'its HTTP servers never listen; their sockets come from http2/listener.ts',
   'server/member/peer/peer-link.ts': 'its WebSockets come from dial.ts',
-  'server/programs/dev/demo-service.ts': 'a process of its own, which may end',
+  'cli/dev/demo-service.ts': 'a process of its own, which may end',
 };
 
 it('has an error listener wherever a thread, process, server or socket is created', () => {
@@ -53,7 +53,7 @@ it("keeps a server's error listener attached while it accepts connections", () =
     .filter(({ text }) => !/\.on\('error'|\bstartListening\(/.test(text))
     .map(({ name }) => name);
   // Runs in a separate process that is allowed to crash.
-  expect(unhandled).toEqual(['server/programs/dev/demo-service.ts']);
+  expect(unhandled).toEqual(['cli/dev/demo-service.ts']);
 });
 
 it('keeps listening after an accept error', async () => {

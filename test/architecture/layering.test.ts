@@ -60,8 +60,9 @@ const files = [
   'exec',
   'registrator',
   'confd',
+  'cli',
   'bench',
-  'docgen',
+  'packaging/docgen',
 ]
   .flatMap((directory) => listSourceFiles(join(root, directory)))
   .map((path) => relative(root, path));

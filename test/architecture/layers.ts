@@ -15,7 +15,7 @@ export const LAYERS: Record<string, readonly string[]> = {
     'cli',
   ],
   client: [
-    'options',
+    'credentials options',
     'kv transport',
     'watch',
     'etcd mirror',
@@ -31,6 +31,9 @@ export const LAYERS: Record<string, readonly string[]> = {
 
 /** Cross-cutting suites in `test/`. Every other test directory mirrors the path of the code it tests. */
 export const SUITES = 'architecture compatibility conformance contract docs e2e fuzz simulation support'.split(' ');
+
+/** The small libraries that nearly every program needs. */
+const BASIC_LIBRARIES = ['lib/async', 'lib/files', 'lib/host', 'lib/log', 'lib/net', 'lib/tls'];
 
 /** What each component may import besides itself. A file belongs to the component with the longest matching path. */
 export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
@@ -65,24 +68,29 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'core/node': ['core/machine', 'core/apply', 'core/raft', 'core/log', 'core/wire', 'core/util', 'core/errors.ts'],
 
-  // Access to the host system.
-  'lib/host': ['core/util', 'core/errors.ts'],
-  'lib/host/docker': ['lib/host'],
+  'lib/async': [],
+  'lib/log': [],
+  'lib/net': [],
+  'lib/files': ['lib/async', 'core/util', 'core/errors.ts'],
+  'lib/tls': ['lib/files', 'lib/log', 'core/util', 'core/errors.ts'],
+  // Facts about the machine: its identity, clocks and limits.
+  'lib/host': ['lib/files', 'core/errors.ts'],
+  'lib/docker': ['lib/tls'],
   // Runs, signals and stops child processes.
-  'lib/process': ['lib/host'],
+  'lib/process': [...BASIC_LIBRARIES],
   // Flags, environment variables and connection settings shared by all commands.
-  'lib/flags': ['lib/host', 'core/util'],
-  'lib/cli': ['lib/flags', 'lib/host', 'core/util'],
+  'lib/flags': [...BASIC_LIBRARIES, 'core/util'],
+  'lib/cli': ['lib/flags', ...BASIC_LIBRARIES, 'core/util'],
   // Reads certificates and their keys from files.
-  'lib/certificates': ['lib/host', 'core/util'],
-  'lib/acme': ['lib/certificates', 'lib/host', 'core/util'],
+  'lib/certificates': [...BASIC_LIBRARIES, 'core/util'],
+  'lib/acme': ['lib/certificates', ...BASIC_LIBRARIES, 'core/util'],
   // The HTTP listener shared by the agent and the renderer.
-  'lib/http': ['lib/host'],
+  'lib/http': [...BASIC_LIBRARIES],
   // Strings that may contain arbitrary bytes, with Go's string semantics.
   'lib/text': ['core/util'],
   'lib/go-template': ['lib/host/cpu-time.ts', 'lib/text', 'core/util'],
   // User-authored formats shared by all commands: YAML, TOML and JSON.
-  'lib/formats': ['lib/text', 'lib/host', 'core/util'],
+  'lib/formats': ['lib/text', ...BASIC_LIBRARIES, 'core/util'],
   'lib/formats/schema': ['lib/formats', 'core/util'],
   // Records that components exchange through the store. The web console uses them too.
   model: [],
@@ -96,6 +104,8 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
   // Runs in a browser.
   'client/browser': ['client/options'],
+  // Token formats, which the server and the commands share with the client.
+  'client/credentials': [...BASIC_LIBRARIES, 'core/util', 'core/errors.ts'],
   'client/options': ['core/util'],
   client: [
     'client/options',
@@ -103,7 +113,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/flags/duration.ts',
     'lib/formats/schema',
     'lib/grpc/framing',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core/rpc',
     'core/wire',
     'core/util',
@@ -118,11 +128,11 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'model',
     'lib/cli',
     'lib/flags',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core/util',
     'core/errors.ts',
   ],
-  'health-checks': ['client/transport/grpc', 'model', 'lib/host', 'lib/process'],
+  'health-checks': ['client/transport/grpc', 'model', ...BASIC_LIBRARIES, 'lib/process'],
   // Runs without an agent.
   exec: [
     'health-checks',
@@ -130,28 +140,28 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'model',
     'lib/cli',
     'lib/flags',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/process',
     'core/util',
     'core/errors.ts',
   ],
 
   'server/config': [
-    'lib/host/read-file.ts',
-    'lib/host/token-secret.ts',
+    'lib/files/read-file.ts',
+    'client/credentials/token-secret.ts',
     'lib/flags',
     'lib/formats',
     'core/util',
     'core/errors.ts',
   ],
 
-  'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2', 'lib/host/listen.ts'],
-  'server/transport/tls': ['server/config', 'lib/certificates/x509.ts', 'lib/host', 'core/errors.ts'],
-  'server/transport/upstream': ['client', 'lib/host', 'core/rpc', 'core/errors.ts'],
+  'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2', 'lib/net/listen.ts'],
+  'server/transport/tls': ['server/config', 'lib/certificates/x509.ts', ...BASIC_LIBRARIES, 'core/errors.ts'],
+  'server/transport/upstream': ['client', ...BASIC_LIBRARIES, 'core/rpc', 'core/errors.ts'],
 
   // Only the file format. The snapshot code interprets the buckets.
   'server/storage/bbolt': ['core/util', 'core/errors.ts'],
-  'server/storage/disk': ['server/config', 'lib/host', 'core'],
+  'server/storage/disk': ['server/config', ...BASIC_LIBRARIES, 'core'],
   'server/storage/memory': ['core'],
   'server/storage/etcd': [
     'server/storage/snapshot',
@@ -179,7 +189,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/storage/etcd',
     'server/storage/memory',
     'server/config',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core',
   ],
   'server/member/discovery': [
@@ -188,10 +198,10 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/config',
     'client',
     'lib/flags',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core',
   ],
-  'server/member/maintenance': ['server/storage/disk', 'server/config', 'lib/host', 'core'],
+  'server/member/maintenance': ['server/storage/disk', 'server/config', ...BASIC_LIBRARIES, 'core'],
 
   'server/api/threads': [],
   'server/api/security': [
@@ -199,12 +209,12 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/api/threads',
     'server/config',
     'lib/flags',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core',
   ],
   'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
   'server/api/rpc': [
-    'lib/host/token-secret.ts',
+    'client/credentials/token-secret.ts',
     'model/records/authors.ts',
     'lib/grpc/call',
     'server/api/schemas',
@@ -220,7 +230,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'model/production-settings.ts',
     'model/releases/report.ts',
     'model/rollouts',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/grpc/call',
     'server/api/rpc',
     'server/member/measurements',
@@ -256,7 +266,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core',
   ],
   'server/api/v2': [
-    'lib/host/token-secret.ts',
+    'client/credentials/token-secret.ts',
     'lib/text',
     'lib/formats/schema',
     'lib/grpc/call',
@@ -279,7 +289,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core',
   ],
   'server/console': [
-    'lib/host/token-secret.ts',
+    'client/credentials/token-secret.ts',
     'model',
     'server/api',
     'server/member/measurements',
@@ -291,25 +301,25 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // The console runs in a browser.
   console: ['model', 'core/util/shell-words.ts', 'lib/formats/toml.ts', 'lib/formats/schema'],
 
-  'server/programs/service-manager': [],
+  'cli/service-manager': [],
   // Shared by the commands that set up a host.
-  'server/programs/setup': ['lib/host', 'server/storage', 'server/config', 'lib/flags', 'core'],
+  'server/programs/setup': [...BASIC_LIBRARIES, 'server/storage', 'server/config', 'lib/flags', 'core'],
   'server/programs/tls': [
     'server/programs/setup',
     'server/transport/tls',
     'client',
     'lib/flags',
-    'lib/host/trust-anchors.ts',
-    'lib/host/wait.ts',
+    'lib/tls/trust-anchors.ts',
+    'lib/async/wait.ts',
     'core',
   ],
-  'server/programs/init': [
+  'cli/init': [
     'confd/proxies',
     'confd/resources',
     'confd/routes/certificates/settings.ts',
     'client/secrets',
     'lib/formats',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'server/storage/disk',
     'server/programs/setup',
     'server/config',
@@ -317,7 +327,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core',
   ],
   'server/programs/join': [
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'server/programs/setup',
     'server/member/peer',
     'server/transport/tls',
@@ -335,7 +345,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core',
     'lib/grpc/call',
   ],
-  'server/programs/dev': [
+  'cli/dev': [
     'server/programs/serve',
     'server/config',
     'registrator',
@@ -343,16 +353,16 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'client',
     'model',
     'lib/grpc',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core',
   ],
-  'server/programs/embedded': ['server/programs/serve', 'server/config', 'client', 'lib/host/listen.ts', 'core'],
-  'server/programs/start': ['server/config', 'lib/host', 'core/util'],
+  'server/programs/embedded': ['server/programs/serve', 'server/config', 'client', 'lib/net/listen.ts', 'core'],
+  'server/programs/start': ['server/config', ...BASIC_LIBRARIES, 'core/util'],
   'server/programs/tcp-gateway': [
     'server/programs/start',
     'server/member/discovery',
     'server/config',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/flags',
     'core',
   ],
@@ -369,13 +379,13 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/transport/tls',
     'server/transport/upstream',
     'server/config',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'client',
     'core',
   ],
   // Single-file commands that operate on a stopped member's files.
   'server/programs': [
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'server/api/security',
     'server/member/start',
     'server/storage',
@@ -383,15 +393,15 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/flags',
     'core',
   ],
-  'server/main.ts': [
+  cli: [
     'server/programs',
     'server/config',
     'registrator',
     'exec',
     'confd',
     'lib/flags/environment.ts',
-    'lib/flags/token-variable.ts',
-    'lib/host',
+    'client/flags/token-variable.ts',
+    ...BASIC_LIBRARIES,
     'lib/process',
     'core',
   ],
@@ -411,7 +421,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/formats',
     'model',
     'lib/text',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/process',
     'lib/http',
     'core/rpc',
@@ -431,7 +441,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/flags',
     'lib/formats',
     'lib/go-template',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/process',
     'lib/http',
     'lib/grpc',
@@ -443,7 +453,16 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
   // Events that the renderer emits while it runs.
   'confd/events.ts': [],
-  'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
+  'confd/keys': [
+    'model',
+    'client',
+    'lib/formats',
+    'lib/text',
+    ...BASIC_LIBRARIES,
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
   'confd/routes': [
     'confd/keys/secret-key-file.ts',
     'client',
@@ -451,7 +470,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/acme',
     'lib/certificates',
     'lib/go-template',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core/wire',
     'core/util',
     'core/errors.ts',
@@ -463,13 +482,13 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'client',
     'lib/go-template',
     'lib/text',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'core/wire',
     'core/util',
     'core/errors.ts',
   ],
-  'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
-  'confd/reload': ['confd/events.ts', 'model/grouping.ts', 'lib/host', 'lib/process'],
+  'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', ...BASIC_LIBRARIES, 'core/util'],
+  'confd/reload': ['confd/events.ts', 'model/grouping.ts', ...BASIC_LIBRARIES, 'lib/process'],
   'confd/proxies': [
     'confd/reload',
     'confd/templates',
@@ -478,7 +497,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/go-template',
     'model',
     'lib/flags',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/process',
     'core/util',
   ],
@@ -490,12 +509,20 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'model',
     'lib/flags',
     'lib/formats',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/process',
     'core/util',
   ],
-  'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host', 'lib/process'],
-  'confd/traffic': ['confd/reload/haproxy/session.ts', 'client', 'model', 'lib/host', 'core/errors.ts'],
+  'confd/targets': [
+    'confd/resources',
+    'confd/reload',
+    'confd/keys',
+    'model',
+    'lib/formats',
+    ...BASIC_LIBRARIES,
+    'lib/process',
+  ],
+  'confd/traffic': ['confd/reload/haproxy/session.ts', 'client', 'model', ...BASIC_LIBRARIES, 'core/errors.ts'],
   'confd/render': [
     'confd/traffic',
     'confd/routes',
@@ -515,7 +542,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'model',
     'lib/text',
     'core/util',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/process',
   ],
   'confd/cli': [
@@ -524,14 +551,26 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'client',
     'lib/flags',
     'lib/formats',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/http',
     'core/util',
     'core/errors.ts',
   ],
 
   // Reads the definitions of all programs.
-  docgen: ['core', 'lib', 'model', 'client', 'health-checks', 'exec', 'registrator', 'confd', 'server', 'ctl'],
+  'packaging/docgen': [
+    'cli',
+    'core',
+    'lib',
+    'model',
+    'client',
+    'health-checks',
+    'exec',
+    'registrator',
+    'confd',
+    'server',
+    'ctl',
+  ],
 
   bench: [
     'core',
@@ -542,7 +581,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'registrator',
     'server/programs/setup',
     'server/transport/listen',
-    'lib/host',
+    ...BASIC_LIBRARIES,
     'lib/process',
   ],
 };

@@ -6,7 +6,7 @@ import { rpcs } from '../../core/rpc/table.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 /** Excludes the agent, which health-checks other servers through an RPC with the same path. */
-const DIRECTORIES = ['core', 'server', 'client', 'ctl', 'confd', 'bench'];
+const DIRECTORIES = ['core', 'server', 'cli', 'client', 'ctl', 'confd', 'bench'];
 
 const sources = DIRECTORIES.flatMap((directory) =>
   readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' })

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import type { FailureEvent, ReloadEvent, RenderEvent } from '../../confd/events.ts';
 import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';
-import { silentLogger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/log/log.ts';
 import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { KeySource, KeySourceFactory } from '../../confd/keys/key-source.ts';
-import { silentLogger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/log/log.ts';
 
 /** A backend whose content is controlled by the test. */
 export interface KeySourceFixture {

@@ -1,7 +1,7 @@
 import type { Browser as Chromium, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { generateSecret, hashSecret } from '../../client/credentials/token-secret.ts';
 import { CREDENTIALS_PAGE_MAX, CredentialKind } from '../../core/wire/credentials.ts';
-import { generateSecret, hashSecret } from '../../lib/host/token-secret.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { Browser } from './browser.ts';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { HttpsRig, handshake, until } from '../e2e/routes/https-rig.ts';
 import { TestCa } from '../server/transport/tls/certificate-authority.ts';
 import { requirePeers } from '../support/peers.ts';

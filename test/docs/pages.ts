@@ -42,7 +42,7 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
   ...['--proxy-upstream-ca', '--https-redirect', '--trusted-proxies'].map((flag) => ({
     page: 'docs/route-options.md',
     startsWith: `roster init renderer --proxy haproxy ${flag}`,
-    reason: 'test/server/programs/init/proxy.test.ts runs init, and test/e2e/routes/options.test.ts the proxies',
+    reason: 'test/cli/init/proxy.test.ts runs init, and test/e2e/routes/options.test.ts the proxies',
   })),
   {
     page: 'docs/https.md',

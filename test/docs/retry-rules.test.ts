@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished, type TestContext } from 'vitest';
-import { createWorkspace } from '../../server/programs/dev/workspace.ts';
+import { createWorkspace } from '../../cli/dev/workspace.ts';
 import { RendererFixture } from '../confd/renderer-fixture.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { findManifest, readManifests } from '../packaging/manifests.ts';

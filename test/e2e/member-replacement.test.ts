@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { rpcs } from '../../core/rpc/table.ts';
-import { readFileOrEmpty } from '../../lib/host/read-file.ts';
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../support/roster.ts';
 import { TestProcess } from './discovery/harness.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
-import { sleep } from '../../lib/host/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import { Ledger } from '../support/ledger.ts';
 import { type Namespace, NamespacedProcess, requireNamespaces } from '../support/namespaces.ts';
 import { freePort } from '../support/ports.ts';

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../client/index.ts';
 import { type ConfigFlags, openUpdater } from '../../exec/cli/config-flags.ts';
-import { silentLogger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/log/log.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startEmbedded } from '../support/embedded.ts';
 

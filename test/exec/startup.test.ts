@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../client/index.ts';
 import { type ConfigFlags, openUpdater } from '../../exec/cli/config-flags.ts';
-import { silentLogger } from '../../lib/host/log.ts';
+import { silentLogger } from '../../lib/log/log.ts';
 import { startNode } from '../../server/programs/embedded/embedded.ts';
 import { createTempDirFactory } from '../ctl/temp-dirs.ts';
 import { startFaultProxy } from '../support/fault-proxy.ts';

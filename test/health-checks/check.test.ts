@@ -10,7 +10,7 @@ import { Heartbeats } from '../../health-checks/heartbeats.ts';
 import { createGuardedResolver } from '../../health-checks/resolver.ts';
 import { RunningCheck } from '../../health-checks/running-check.ts';
 import { parseStatuses } from '../../health-checks/statuses.ts';
-import { isForbiddenAddress } from '../../lib/host/forbidden-address.ts';
+import { isForbiddenAddress } from '../../lib/net/forbidden-address.ts';
 import { eventually } from '../registrator/wait.ts';
 import { pem } from '../server/member/peer/certificates.ts';
 

@@ -2,7 +2,7 @@
 import { connect, createServer, type Socket } from 'node:net';
 import type { Event } from '../../client/index.ts';
 import { byteStringToUtf8, type Client } from '../../client/index.ts';
-import type { Logger } from '../../lib/host/log.ts';
+import type { Logger } from '../../lib/log/log.ts';
 import { startEmbedded } from '../support/embedded.ts';
 
 export interface RunningStore {

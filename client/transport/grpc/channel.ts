@@ -5,7 +5,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { GrpcStatus } from '../../../core/errors.ts';
-import { onAbort, withTimeout } from '../../../lib/host/wait.ts';
+import { onAbort, withTimeout } from '../../../lib/async/wait.ts';
 import { Call, type CallEvents } from './call.ts';
 import { type Connection, type Keepalive, openConnection } from './connection.ts';
 import { GrpcError } from './grpc-error.ts';

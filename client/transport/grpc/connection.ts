@@ -1,7 +1,7 @@
 /** A single HTTP/2 connection to a server. It keeps the process alive only while calls are in flight. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
-import { onAbort, setIoTimeout } from '../../../lib/host/wait.ts';
+import { onAbort, setIoTimeout } from '../../../lib/async/wait.ts';
 import { type DialTarget, openSocket } from './socket.ts';
 
 export interface Keepalive {

@@ -3,7 +3,7 @@
  * for a flood, and closes the connection. Requests that have been sent do not count, so blocking calls delay no others.
  */
 import { GrpcStatus } from '../../../core/errors.ts';
-import { withTimeout } from '../../../lib/host/wait.ts';
+import { withTimeout } from '../../../lib/async/wait.ts';
 import { GrpcError } from './grpc-error.ts';
 
 export const UNSENT_REQUESTS_MAX = 1_024;

@@ -1,7 +1,7 @@
 /** Opens a connection's socket, directly or through a proxy, with or without TLS. */
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions as TlsConnectionOptions } from 'node:tls';
-import { onAbort } from '../../../lib/host/wait.ts';
+import { onAbort } from '../../../lib/async/wait.ts';
 import { connectThroughProxy, findProxy } from './proxy.ts';
 
 export interface DialTarget {

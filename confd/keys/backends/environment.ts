@@ -2,7 +2,7 @@
  * Backend for environment variables, using confd's naming: `DATABASE_HOST` maps to the key `/database/host`. A double
  * underscore maps to a literal underscore, which confd cannot express: `MAX__CONNS` maps to `/max_conns`.
  */
-import { REPLACEMENT_CHARACTER, readEnvBytes } from '../../../lib/host/raw-process.ts';
+import { REPLACEMENT_CHARACTER, readEnvBytes } from '../../../lib/cli/raw-process.ts';
 import { decodeValue } from '../../../lib/text/byte-text.ts';
 import { type Backend, KeyValueCollector, type ReadResult } from './backend.ts';
 

@@ -5,9 +5,9 @@
 
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../../client/mirror/mirror.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { Notifier } from '../../../lib/host/notifier.ts';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { Notifier } from '../../../lib/async/notifier.ts';
+import { Backoff, sleep } from '../../../lib/async/wait.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ChangeListener, KeySource, KeySourceOptions } from '../key-source.ts';
 import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
 import { inAnyScope } from '../scope.ts';

@@ -4,8 +4,8 @@
  */
 import { posix } from 'node:path';
 import type { Redis, RedisOptions } from 'ioredis';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { onAbort } from '../../../lib/host/wait.ts';
+import { onAbort } from '../../../lib/async/wait.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { decodeValue, type KeyValueText } from '../../../lib/text/byte-text.ts';
 import { inScope } from '../scope.ts';
 import { type Backend, BackendError, KeyValueCollector, type Pairs, type ReadResult } from './backend.ts';

@@ -1,8 +1,8 @@
 /** The packaged Caddy does not run as root, so it cannot read the copies in the renderer's state directory. */
 import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
-import { replaceFileSync } from '../../../lib/host/replace-file.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
+import { replaceFileSync } from '../../../lib/files/replace-file.ts';
 
 export const resolveCertificateFolder = (dest: string): string => join(dirname(dest), 'roster-certificates');
 

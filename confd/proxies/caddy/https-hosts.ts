@@ -1,7 +1,8 @@
 /** Decides which hosts Caddy serves over HTTPS. It obtains a certificate for each of them, unless one is loaded. */
-import type { RoutedSite } from '../../../lib/go-template/routes.ts';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { isOrderable } from '../../routes/issuer/view.ts';
+import type { RoutedSite } from '../../templates/sources/routes.ts';
 
 /**
  * Caddy issues certificates for these itself. A public wildcard would need a DNS challenge, and Caddy 2.10 and later would

@@ -3,8 +3,9 @@
  * `/`. A request is therefore rejected if such a reading puts it under a protected path, unless it is spelled like that
  * path. The patterns write a backslash as `\x5c`, which no proxy needs quoted.
  */
-import type { RoutedSite } from '../../../lib/go-template/routes.ts';
+
 import { isProtected } from '../../../model/routes/options.ts';
+import type { RoutedSite } from '../../templates/sources/routes.ts';
 
 export type Guard = {
   /** Empty for the root, which every spelling is under. */

@@ -1,8 +1,9 @@
 /** Applies the include files to the routed sites. */
-import type { RoutedSite, SiteRoute, SiteRouteOptions } from '../../../lib/go-template/routes.ts';
+
 import { isWildcard, isWithinPath, toWildcard } from '../../../model/routes/route.ts';
 import { withoutServers } from '../../routes/refusals.ts';
 import { escapeDots } from '../../routes/site-view.ts';
+import type { RoutedSite, SiteRoute, SiteRouteOptions } from '../../templates/sources/routes.ts';
 import { ALL_HOSTS, GLOBAL, type Includes, isSnippetKey } from '../includes/include-files.ts';
 import { type Guard, listGuards } from './guards.ts';
 

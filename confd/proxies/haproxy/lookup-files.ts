@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
-import { replaceFileSync } from '../../../lib/host/replace-file.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
+import { replaceFileSync } from '../../../lib/files/replace-file.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { isWildcard, toWildcard } from '../../../model/routes/route.ts';
 import type { ProxySite } from '../common/sites.ts';

@@ -3,8 +3,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { decodeText } from '../../../core/util/decode-text.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
-import { waitUntilSettled } from '../../../lib/host/settled.ts';
+import { waitUntilSettled } from '../../../lib/files/settled.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { SNIPPET_NAME, SNIPPET_NAME_SYNTAX } from '../../../model/routes/options.ts';
 import { parseHost } from '../../../model/routes/route.ts';
 

@@ -4,9 +4,9 @@
  */
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { replaceStateFile } from '../../../lib/host/replace-file.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
+import { replaceStateFile } from '../../../lib/files/replace-file.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { isRecordOf, isString, parseObjectOrEmpty } from '../../../model/json.ts';
 import {
   ALL_HOSTS,

@@ -1,7 +1,7 @@
 /** Follows the `include` directives in the user's files. */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { listMatches, MAIN_FILE } from './main-file.ts';
 import { parseDirectives } from './syntax.ts';
 

@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type ProxyBuild, type ProxyDefinition, resolvePidFile } from '../common/setup.ts';
 import { findIncludeFault, findOptionFault } from './include-faults.ts';

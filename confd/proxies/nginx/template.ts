@@ -1,6 +1,6 @@
 /** The built-in template for nginx. It fills the `http` block, which it may share with hand-written sites. */
 import { dirname, join } from 'node:path';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
 import { ACME_PATTERN, TOKEN_PATTERN } from '../common/challenge.ts';

@@ -1,6 +1,6 @@
 /** Names and orders nginx's upstreams. nginx finds an upstream by comparing all names in turn. */
 import { createHash } from 'node:crypto';
-import type { SiteRoute } from '../../../lib/go-template/routes.ts';
+import type { SiteRoute } from '../../templates/sources/routes.ts';
 import type { ProxyRoute, ProxySite } from '../common/sites.ts';
 
 /** 96 bits, so that no label can be crafted to collide with another. */

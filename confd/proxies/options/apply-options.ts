@@ -1,10 +1,10 @@
 /** Decides which routes get their options, and which answer 503 instead. */
 import { createHash } from 'node:crypto';
-import type { SiteRoute, SiteRouteOptions } from '../../../lib/go-template/routes.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { admitFairly } from '../../../model/routes/fair-share.ts';
 import { formatOptions } from '../../../model/routes/options.ts';
 import { hasOptions, type Refusals, withoutServers } from '../../routes/refusals.ts';
+import type { SiteRoute, SiteRouteOptions } from '../../templates/sources/routes.ts';
 import { type ProxyOptions, UNVERIFIED_CA } from '../common/settings.ts';
 import { type ProxyDefinition, toSeconds } from '../common/setup.ts';
 import { type AppliedOptions, listIncludeNames, type ProxyRoute, type ProxySite } from '../common/sites.ts';

@@ -2,8 +2,9 @@
  * Knows which combinations of options pass the proxy's check, for one version of the include files. A combination reaches
  * the real configuration only after that, so no label can hold up other routes.
  */
-import { toErrorMessage } from '../../../lib/host/log.ts';
-import { withTimeout } from '../../../lib/host/wait.ts';
+
+import { withTimeout } from '../../../lib/async/wait.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { RECHECK_MS } from '../includes/include-store.ts';
 import type { Combination, Judge } from './apply-options.ts';
 

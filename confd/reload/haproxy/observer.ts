@@ -1,7 +1,7 @@
 /**
  * Confirms an HAProxy reload through the runtime socket, which the new worker takes over once it has loaded its files.
  */
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { tailFile } from '../observe/log-tail.ts';
 import { type ChildGroup, CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observe/observation.ts';
 import { findMaster, isSameWorker, queryWorker, type Worker, waitForWorker } from './worker.ts';

@@ -1,5 +1,5 @@
 /** Identifies the HAProxy worker behind a runtime socket and detects whether a reload is about to replace it. */
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import {
   hasSignal,
   listProcesses,

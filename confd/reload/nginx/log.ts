@@ -1,6 +1,6 @@
 /** Finds the error log of a running nginx master. */
 import { isAbsolute, join } from 'node:path';
-import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
+import type { DockerEngine } from '../../../lib/docker/engine.ts';
 import { type LogTail, readFileChunk, tailFile } from '../observe/log-tail.ts';
 import type { Master } from './processes.ts';
 

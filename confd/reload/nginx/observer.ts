@@ -2,7 +2,7 @@
  * Confirms an nginx reload by inspecting its processes. A master that accepts a configuration starts new workers and
  * then retires all the old ones. A master that rejects it logs the reason and keeps its workers.
  */
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { CommandResult } from '../../../lib/process/command.ts';
 import type { LogTail } from '../observe/log-tail.ts';
 import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observe/observation.ts';

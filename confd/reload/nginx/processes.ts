@@ -1,6 +1,6 @@
 /** Finds the nginx master and its workers, on this host or in a container. nginx shows their roles in process titles. */
 import { readFile } from 'node:fs/promises';
-import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
+import type { DockerEngine } from '../../../lib/docker/engine.ts';
 import {
   hasSignal,
   listProcesses,

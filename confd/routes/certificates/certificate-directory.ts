@@ -7,7 +7,7 @@ import {
   readCertificateText,
   readVersion,
 } from '../../../lib/certificates/certificate-files.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { CERTIFICATES_MAX } from '../../../model/certificates/records.ts';
 
 export class CertificateDirectory {

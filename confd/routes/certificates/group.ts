@@ -10,9 +10,9 @@ import type { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import { isTransient } from '../../../core/errors.ts';
 import { toByteString } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
-import { Notifier } from '../../../lib/host/notifier.ts';
-import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import { Notifier } from '../../../lib/async/notifier.ts';
+import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import type { StoreAccess } from '../../../model/certificate-report.ts';
 import {
   formatGroupPrefix,

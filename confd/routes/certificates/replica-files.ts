@@ -5,9 +5,9 @@
 import { existsSync } from 'node:fs';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { toErrorMessage } from '../../../lib/host/log.ts';
-import { replaceStateFile } from '../../../lib/host/replace-file.ts';
-import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
+import { replaceStateFile } from '../../../lib/files/replace-file.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import type { RecordPath } from '../../../model/certificates/record-keys.ts';
 import type { GroupRecord } from '../../../model/certificates/records.ts';
 import { isObject, isString, parseObjectOrEmpty } from '../../../model/json.ts';

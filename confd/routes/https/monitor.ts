@@ -1,6 +1,6 @@
 /** Finds out which certificate each routed host really has, and reports what is wrong. */
-import type { Logger } from '../../../lib/host/log.ts';
-import { ProblemLog } from '../../../lib/host/problem-log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
+import { ProblemLog } from '../../../lib/log/problem-log.ts';
 import type { CertificateEntry } from '../../../model/certificate-report.ts';
 import { append } from '../../../model/grouping.ts';
 import { isInDomains } from '../../../model/routes/policy.ts';

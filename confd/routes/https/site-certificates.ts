@@ -1,8 +1,8 @@
 /** Everything that a renderer does for HTTPS: it collects certificates, has them issued, and reports on them. */
 import { join } from 'node:path';
 import type { EtcdClient } from '../../../client/kv/api.ts';
-import type { Logger } from '../../../lib/host/log.ts';
-import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import { type CertificateEntry, REPORTED_CERTIFICATES_MAX } from '../../../model/certificate-report.ts';
 import { ACCOUNT_PATH, DEFAULT_GROUP, formatGroupPrefix } from '../../../model/certificates/record-keys.ts';
 import type { Claim } from '../../../model/routes/claims.ts';

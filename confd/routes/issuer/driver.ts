@@ -1,8 +1,8 @@
 /** Performs the issuer's actions for as long as this renderer is elected. */
 import { AcmeError, type Authority, type Order } from '../../../lib/acme/authority.ts';
+import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import type { Certificate } from '../../../lib/certificates/certificate.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { Change } from '../certificates/replica.ts';
 import type { Action, Result, Save } from './actions.ts';
 import type { Issuer } from './issuer.ts';

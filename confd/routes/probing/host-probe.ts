@@ -1,6 +1,7 @@
 /** Schedules the probes with which a renderer confirms, for each host, that its proxy does what the rendered file says. */
-import { toErrorMessage } from '../../../lib/host/log.ts';
-import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+
+import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 
 export interface ProbeTiming {
   /** In each interval, some served hosts are probed in turn, along with all unserved ones. */

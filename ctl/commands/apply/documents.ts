@@ -3,7 +3,7 @@ import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../../../lib/formats/depth.ts';
 import type { SourceDocument } from '../../../lib/formats/documents/document.ts';
 import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { parseSourceDocuments } from '../../../lib/formats/documents/read.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { createCollisionResolver, type Entry, findShadowedValue } from '../../../model/config/document.ts';
 import { formatPropertyName } from '../../../model/config/key-path.ts';
 import { CommandError, Exit } from '../../context/context.ts';

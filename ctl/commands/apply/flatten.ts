@@ -2,7 +2,7 @@
 import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { parseSourceDocuments } from '../../../lib/formats/documents/read.ts';
 import { parseValues } from '../../../lib/formats/value-file.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { createCollisionResolver, type Entry, listEntries, toKeys } from '../../../model/config/document.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
 import { CommandError, Exit } from '../../context/context.ts';

@@ -11,7 +11,7 @@ import { Checkpoint } from '../../../client/watch/checkpoint.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { CHANGES_MAX } from '../../../core/wire/history.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import {
   archiveBackups,
   formatBackupPath,

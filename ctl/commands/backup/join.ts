@@ -1,9 +1,9 @@
 /** Lets `backup` connect as an enrolled host. */
 import { prepareJoin } from '../../../client/enrollment/join.ts';
+import type { AuthSettings, TlsSettings } from '../../../client/flags/connection.ts';
+import { type JoinFlags, selectJoinFile } from '../../../client/flags/join-file.ts';
 import { createMemberFallback, type FallbackFlags } from '../../../client/flags/store-flags.ts';
-import type { AuthSettings, TlsSettings } from '../../../lib/flags/connection.ts';
-import { type JoinFlags, selectJoinFile } from '../../../lib/flags/join-file.ts';
-import { type Logger, silentLogger, toErrorMessage } from '../../../lib/host/log.ts';
+import { type Logger, silentLogger, toErrorMessage } from '../../../lib/log/log.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 
 export interface BackupJoinFlags extends JoinFlags, FallbackFlags, AuthSettings, TlsSettings {

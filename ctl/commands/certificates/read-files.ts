@@ -9,7 +9,7 @@ import {
   readCertificateText,
   readVersion,
 } from '../../../lib/certificates/certificate-files.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { CERTIFICATES_MAX } from '../../../model/certificates/records.ts';
 import { CommandError } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';

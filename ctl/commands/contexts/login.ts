@@ -1,14 +1,14 @@
 /** `rosterctl login`: verifies a credential and saves it with the cluster's endpoints. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { isSecret } from '../../../client/credentials/token-secret.ts';
 import type { Client } from '../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import { splitEndpoints } from '../../../client/flags/connection.ts';
 import { parseEndpoint } from '../../../client/transport/address.ts';
 import { type Credentials, resolveSecret } from '../../../client/transport/login.ts';
 import { hasCode } from '../../../core/errors.ts';
 import type { Credential } from '../../../core/wire/credentials.ts';
-import { splitEndpoints } from '../../../lib/flags/connection.ts';
-import { isSecret } from '../../../lib/host/token-secret.ts';
 import {
   CONTEXT_NAME,
   getContext,

@@ -4,8 +4,8 @@
  */
 import type { Command } from 'commander';
 import { formatTableLines } from '../../../core/util/text-table.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
-import { sleep } from '../../../lib/host/wait.ts';
 import { fetchText } from '../../connection/http.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { resolveEndpoints } from '../../etcdctl/v3/endpoint.ts';

@@ -4,7 +4,7 @@
  */
 
 import { RosterError } from '../../../core/errors.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { withRetries } from './retry.ts';
 import type { MigrationSide } from './side.ts';
 

@@ -12,7 +12,7 @@ import { LagError } from '../../../client/watch/lag-error.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { EventType } from '../../../core/wire/messages.ts';
-import { Notifier } from '../../../lib/host/notifier.ts';
+import { Notifier } from '../../../lib/async/notifier.ts';
 import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
 import { Batcher, type BatchItem, OP_OVERHEAD_BYTES } from '../../changes/batches.ts';
 import { CommandError } from '../../context/context.ts';

@@ -1,7 +1,7 @@
 /** Retries calls while a store is unreachable or overloaded, so that a member restart does not abort the migration. */
 
 import { isTransient } from '../../../core/errors.ts';
-import { retry } from '../../../lib/host/retry.ts';
+import { retry } from '../../../lib/async/retry.ts';
 
 /** How long to keep retrying an unreachable store. */
 const RETRY_TIMEOUT_MS = 60_000;

@@ -3,12 +3,12 @@
  * the target.
  */
 import type { Command } from 'commander';
+import { splitEndpoints } from '../../../client/flags/connection.ts';
 import type { Client, KeyValue } from '../../../client/index.ts';
 import type { KeyRange } from '../../../client/kv/key.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
-import { splitEndpoints } from '../../../lib/flags/connection.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
 import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
 import { loadTlsOptions, readCredentials } from '../../connection/credentials.ts';

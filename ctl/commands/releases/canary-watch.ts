@@ -2,7 +2,7 @@
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isTransient } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { runCommand } from '../../../lib/process/command.ts';
 import { loadCanaryChanges } from '../../../model/releases/assignment.ts';
 import { type CanaryFault, CanaryMonitor } from '../../../model/releases/canary-monitor.ts';

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isTransient } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
 import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
 import { hasUnreleasedValues, isFinished, listRows } from '../../../model/rollout-status/rows.ts';

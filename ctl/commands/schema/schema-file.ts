@@ -6,7 +6,7 @@ import { parseJsonWithComments } from '../../../lib/formats/documents/json.ts';
 import { Schema } from '../../../lib/formats/schema/schema.ts';
 import { parseToml } from '../../../lib/formats/toml.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { KEY_SYNTAX, SCHEMA_BYTES_MAX } from '../../../model/schemas/schema.ts';
 import { CommandError, Exit, type Io } from '../../context/context.ts';
 import { readStreamWithLimit } from '../../input/limited-input.ts';

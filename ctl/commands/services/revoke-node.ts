@@ -1,4 +1,6 @@
 /** The `node revoke` command: revokes a node's host credentials, and then removes what the node has registered. */
+
+import { looksLikeToken } from '../../../client/credentials/token-secret.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { decodeText, prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
@@ -8,7 +10,6 @@ import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
 import { type Credential, toNodeName } from '../../../core/wire/credentials.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
-import { looksLikeToken } from '../../../lib/host/token-secret.ts';
 import { type FleetRecord, isInstancePart } from '../../../model/fleet/records.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { MARKERS_PREFIX, parseMarker, parseWriterNode } from '../../../model/services/hold-marker.ts';

@@ -4,7 +4,7 @@ import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshne
 import { mirror } from '../../../client/mirror/mirror.ts';
 import { describeFreshness } from '../../../client/mirror/report.ts';
 import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
-import { sleep, waitForAbort } from '../../../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../../../lib/async/wait.ts';
 import type { Context } from '../../context/context.ts';
 import {
   buildView,

@@ -1,4 +1,7 @@
 /** `token create`: validates the request, sets up the user, and prints the secret. */
+
+import { formatJoinToken } from '../../../client/credentials/join-token.ts';
+import { hashSecret, looksLikeToken } from '../../../client/credentials/token-secret.ts';
 import { CredentialCalls, type NewToken } from '../../../client/etcd/credentials.ts';
 import { isToken } from '../../../core/auth/credential-listing.ts';
 import { checkTokenCreate, isActive } from '../../../core/auth/credential-rules.ts';
@@ -7,8 +10,6 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { type Credential, CredentialKind } from '../../../core/wire/credentials.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
-import { formatJoinToken } from '../../../lib/host/join-token.ts';
-import { hashSecret, looksLikeToken } from '../../../lib/host/token-secret.ts';
 import { BASE_PRESETS } from '../../../model/access/presets.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { type PresetFlags, parsePresetFlags, type ScopedPreset } from '../../etcdctl/v3/preset-flags.ts';

@@ -1,4 +1,6 @@
 /** Collects what a join token tells a new host about the cluster. */
+
+import type { JoinSettings } from '../../../client/credentials/join-token.ts';
 import {
   AUTHORITIES_MAX,
   type Authorities,
@@ -6,11 +8,10 @@ import {
   parseAuthorities,
 } from '../../../client/enrollment/ca-bundle.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
+import { splitEndpoints } from '../../../client/flags/connection.ts';
 import { parseEndpoint } from '../../../client/transport/address.ts';
 import { CLIENT_CERT_REQUIRED, UNTRUSTED_SERVER } from '../../../client/transport/connection-probe.ts';
 import { RosterError } from '../../../core/errors.ts';
-import { splitEndpoints } from '../../../lib/flags/connection.ts';
-import type { JoinSettings } from '../../../lib/host/join-token.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 
 export const JOIN_TTL_DEFAULT = '24h';

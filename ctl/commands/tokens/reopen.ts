@@ -1,10 +1,11 @@
 /** `token reopen`: makes the token in a join file valid again, so that no host needs a new file. */
+
+import { readJoinFile } from '../../../client/credentials/credential-files.ts';
+import { hashSecret } from '../../../client/credentials/token-secret.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { isActive } from '../../../core/auth/credential-rules.ts';
 import { hasCode } from '../../../core/errors.ts';
 import type { Credential } from '../../../core/wire/credentials.ts';
-import { readJoinFile } from '../../../lib/host/credential-files.ts';
-import { hashSecret } from '../../../lib/host/token-secret.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { type PresetFlags, parsePresetFlags } from '../../etcdctl/v3/preset-flags.ts';
 import { printText } from '../../output/columns.ts';

@@ -1,8 +1,9 @@
 /** `token revoke`. */
+
+import { looksLikeToken } from '../../../client/credentials/token-secret.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { isToken } from '../../../core/auth/credential-listing.ts';
 import { hasCode } from '../../../core/errors.ts';
-import { looksLikeToken } from '../../../lib/host/token-secret.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatNameList, isJson, quote } from '../services/format.ts';

@@ -1,13 +1,13 @@
 /** Global flags for the v2 commands, and the corresponding etcdctl environment variables. */
 
 import { type Command, Option } from 'commander';
+import { readTlsFiles } from '../../../client/credentials/credential-files.ts';
 import { formatDefaultAuthor } from '../../../client/etcd/author-name.ts';
+import { resolveTokenSettings, TOKEN_FILE_HELP } from '../../../client/flags/connection.ts';
 import { buildAuthorshipHeaders } from '../../../client/options/authorship.ts';
 import { resolveSecret } from '../../../client/transport/login.ts';
-import { resolveTokenSettings, TOKEN_FILE_HELP } from '../../../lib/flags/connection.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
-import { readTlsFiles } from '../../../lib/host/credential-files.ts';
-import type { Pem } from '../../../lib/host/pem.ts';
+import type { Pem } from '../../../lib/tls/pem.ts';
 import { readCredentials, readUserAndPassword } from '../../connection/credentials.ts';
 import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../../connection/select-context.ts';
 import { discoverEndpoints } from '../../connection/srv-discovery.ts';

@@ -1,6 +1,6 @@
 /** The v2 `cluster-health` and `member list|add|remove|update` commands. */
 import type { Command } from 'commander';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { CommandError, type Context, PlainError } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { checkMovedMember, checkNewMember, formatInitialCluster, formatListenUrls } from '../members.ts';

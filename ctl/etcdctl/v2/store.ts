@@ -4,7 +4,7 @@ import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { parseEndpoint } from '../../../client/transport/address.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { buildTlsOptions, type Pem } from '../../../lib/host/pem.ts';
+import { buildTlsOptions, type Pem } from '../../../lib/tls/pem.ts';
 import { parseObjectOrEmpty, stringifyScalar } from '../../../model/json.ts';
 import type { CommandError, Context } from '../../context/context.ts';
 import { findErrorHint } from '../../context/hints.ts';

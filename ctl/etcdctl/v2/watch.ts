@@ -3,7 +3,7 @@
  * change.
  */
 import type { Command } from 'commander';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { parseInteger } from '../../input/go-text.ts';
 import { runForChange } from '../child.ts';

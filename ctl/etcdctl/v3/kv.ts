@@ -8,7 +8,7 @@ import { fetchAuthors } from '../../../client/history/authors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { RangeResponse } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { createIntegerParser } from '../../input/numbers.ts';

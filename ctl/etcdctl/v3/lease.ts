@@ -10,7 +10,7 @@ import {
   LeaseRevokeResponse,
   LeaseTimeToLiveResponse,
 } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { parseInteger } from '../../input/go-text.ts';

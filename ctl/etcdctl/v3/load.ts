@@ -1,5 +1,5 @@
 /** Load generation: request pacing and latency statistics. */
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 
 /**
  * Paces requests at a fixed rate for a fixed duration, shared across all callers. Callers that fall behind do not have

@@ -8,7 +8,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { RangeResponse } from '../../../core/wire/messages.ts';
-import { onAbort } from '../../../lib/host/wait.ts';
+import { onAbort } from '../../../lib/async/wait.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../../lib/text/byte-text.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';

@@ -4,6 +4,7 @@
  */
 
 import type { Command } from 'commander';
+import { splitEndpoints } from '../../../client/flags/connection.ts';
 import type { Client, RequestOp } from '../../../client/index.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
@@ -11,7 +12,6 @@ import { del, put } from '../../../client/kv/txn.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { EventType } from '../../../core/wire/messages.ts';
-import { splitEndpoints } from '../../../lib/flags/connection.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
 import { loadTlsOptions, readCredentials } from '../../connection/credentials.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';

@@ -3,7 +3,7 @@
  * command). Resolves conflicts between services with the same name and ID, and applies operator overrides.
  */
 
-import type { Logger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import type { HostCheck } from '../../../model/services/instance.ts';
 import type { Override } from '../../../model/services/override.ts';
 import type { FlapDamper } from '../../health/flap-damper.ts';

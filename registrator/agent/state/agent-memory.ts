@@ -4,8 +4,8 @@
  */
 
 import type { CheckState } from '../../../health-checks/check.ts';
+import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import { monotonicMs } from '../../../lib/host/boot.ts';
-import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
 import type { CheckStateStore } from '../../health/monitor.ts';
 import type { WithdrawalGuard } from '../../health/withdrawal-guard.ts';
 import type { DesiredState } from '../desired/desired.ts';

@@ -4,7 +4,7 @@
  */
 import { readFile, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { replaceStateFile } from '../../../lib/host/replace-file.ts';
+import { replaceStateFile } from '../../../lib/files/replace-file.ts';
 
 /** Contains one hexadecimal lease ID per line. */
 export const HANDOVER_FILE = 'agent-leases';

@@ -1,8 +1,8 @@
 /** Records which machine owns a state directory, so that a cloned disk does not inherit the node's identity. */
 import { join } from 'node:path';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
+import { replaceFileSync } from '../../../lib/files/replace-file.ts';
 import { classifyOrigin, type Machine, toOrigin } from '../../../lib/host/machine-id.ts';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
-import { replaceFileSync } from '../../../lib/host/replace-file.ts';
 import { parseObjectOrEmpty } from '../../../model/json.ts';
 
 const ORIGIN_FILE = 'node-origin';

@@ -4,8 +4,8 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
-import { replaceFileSync } from '../../../lib/host/replace-file.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
+import { replaceFileSync } from '../../../lib/files/replace-file.ts';
 import { isString, parseObjectOrEmpty } from '../../../model/json.ts';
 import type { HostNetwork } from '../../address/host-network.ts';
 import { type AddressRule, formatAddressRule } from '../../address/rules.ts';

@@ -4,9 +4,9 @@ import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { CheckState } from '../../../health-checks/check.ts';
+import { replaceStateFile } from '../../../lib/files/replace-file.ts';
 import { monotonicMs, readBootId } from '../../../lib/host/boot.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { replaceStateFile } from '../../../lib/host/replace-file.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { GuardState } from '../../health/withdrawal-guard.ts';
 
 /** Has no `.json` suffix, because agents load every JSON file in this directory as a registration. */

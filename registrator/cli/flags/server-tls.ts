@@ -1,8 +1,8 @@
 /** TLS flags for the API and xDS servers. */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
 import { readTls, type TlsFiles } from '../../../lib/http/certificate.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 
 export interface TlsFlags {
   apiCertFile?: string;

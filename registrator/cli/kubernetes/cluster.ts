@@ -1,6 +1,6 @@
 /** Entry point for Kubernetes support. Loaded only when `--kubernetes` is set. */
 import type { Freshness } from '../../../client/mirror/freshness.ts';
-import type { Logger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import { type ExplainSources, explainService } from '../../explain/kubernetes.ts';
 import { Replica, type ReplicaDeps } from '../../replication/replica.ts';
 import type { KubernetesStatus } from '../../replication/status.ts';

@@ -6,7 +6,7 @@ import { createClientFactory, isRedisUrl, openStore, type StoreSettings } from '
 import type { MemberFallback } from '../../../client/transport/endpoint-set.ts';
 import { type Credentials, resolveSecret } from '../../../client/transport/login.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { buildTlsOptions } from '../../../lib/host/pem.ts';
+import { buildTlsOptions } from '../../../lib/tls/pem.ts';
 import { EtcdRegistry } from '../../write/registries/etcd-registry.ts';
 import { RedisRegistry } from '../../write/registries/redis-registry.ts';
 import type { Registry } from '../../write/registries/registry.ts';

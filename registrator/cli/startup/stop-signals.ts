@@ -6,7 +6,7 @@ import {
   SIGNAL_DEBOUNCE_MS,
   type Signals,
   signalToExitCode,
-} from '../../../lib/host/stop-requests.ts';
+} from '../../../lib/process/stop-requests.ts';
 
 export type { Signals };
 

@@ -1,7 +1,7 @@
 /** The DNS server. Receives queries over UDP and TCP and passes them to the zone. */
 import { createServer, type Socket } from 'node:net';
 import { hostname } from 'node:os';
-import { startListening } from '../../../lib/host/listen.ts';
+import { startListening } from '../../../lib/net/listen.ts';
 import { isLoopback } from '../../address/host.ts';
 import { encodeReply, encodeTruncatedReply, parseQuery, type Query, TCP_BYTES_MAX } from './message.ts';
 import { QueryCounts, type Transport } from './query-counts.ts';

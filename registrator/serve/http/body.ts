@@ -2,7 +2,7 @@
 import type { Context, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import { parseJson } from '../../../lib/formats/json.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { RequestError } from '../../request-error.ts';
 
 export const BODY_BYTES_MAX = 64 * 1024;

@@ -5,7 +5,7 @@
  */
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
-import type { Logger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import type { Assignments } from './assignments.ts';
 import {
   type Any,

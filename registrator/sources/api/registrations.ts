@@ -3,7 +3,7 @@
  * the state directory and restored when the agent restarts.
  */
 import { existsSync } from 'node:fs';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import type { CheckStatus } from '../../../model/services/check-result.ts';
 import { HostnameResolver } from '../../address/hostnames.ts';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { replaceStateFile } from '../../../lib/host/replace-file.ts';
+import { replaceStateFile } from '../../../lib/files/replace-file.ts';
 
 /** Stored in the same directory as the registrations. */
 export const CATALOG_FILE = 'catalog.json';

@@ -3,8 +3,8 @@
 import { type Check, type CheckState, CheckWarning, HealthTracker, type Probe } from '../../../health-checks/check.ts';
 import { type CheckContext, type CheckDefinition, makeCheck } from '../../../health-checks/definition.ts';
 import { Heartbeats, NO_HEARTBEAT_MESSAGE, REPORTED_FAILURE_MESSAGE } from '../../../health-checks/heartbeats.ts';
-import { findLocalError } from '../../../lib/host/local-errors.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
+import { findLocalError } from '../../../lib/net/local-errors.ts';
 import type { CheckResult, CheckStatus } from '../../../model/services/check-result.ts';
 import type { RegisteredCheck } from '../../definitions/native/registration.ts';
 import { sanitizeText } from '../../service/sanitize-text.ts';

@@ -1,5 +1,5 @@
 /** Detects whether the agent runs in a container on the engine that it watches. */
-import type { ContainerInspect, ContainerSummary } from '../../../lib/host/docker/engine.ts';
+import type { ContainerInspect, ContainerSummary } from '../../../lib/docker/engine.ts';
 import type { HostAddress } from '../../address/host.ts';
 
 export const ISOLATED_AGENT_MESSAGE =

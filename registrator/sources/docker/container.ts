@@ -3,9 +3,9 @@
  * which determine how long the services stay registered.
  */
 
-import { type ContainerInspect, EngineError } from '../../../lib/host/docker/engine.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../../lib/async/wait.ts';
+import { type ContainerInspect, EngineError } from '../../../lib/docker/engine.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import type { Service } from '../../service/service.ts';
 import { findNetworkPeer } from './ports.ts';

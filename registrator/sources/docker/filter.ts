@@ -1,5 +1,5 @@
 /** Filters containers by label, name, image or network. */
-import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
+import type { ContainerInspect } from '../../../lib/docker/engine.ts';
 
 export interface ContainerFilter {
   readonly kind: 'label' | 'name' | 'image' | 'network';

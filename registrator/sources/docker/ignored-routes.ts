@@ -1,5 +1,5 @@
 /** Logs and reports the route settings of containers and Swarm services that apply to no port. */
-import type { Logger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import type { ContainerReport } from './services.ts';
 

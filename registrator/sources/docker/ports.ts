@@ -1,6 +1,6 @@
 /** Finds the addresses at which a container's ports are reachable, both on the host and in the container's networks. */
 import { isIPv6 } from 'node:net';
-import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
+import type { ContainerInspect } from '../../../lib/docker/engine.ts';
 import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
 import type { PortBindings, SocketAddress } from '../../address/rules.ts';
 import { listConfiguredPorts } from '../../definitions/labels/settings.ts';

@@ -1,7 +1,7 @@
 /** Runs health check scripts inside containers. */
 
-import { type DockerEngine, EngineError } from '../../../lib/host/docker/engine.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
+import { type DockerEngine, EngineError } from '../../../lib/docker/engine.ts';
 import type { ScriptProbe } from '../../definitions/labels/checks.ts';
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import type { CheckContext } from '../../../health-checks/definition.ts';
-import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
+import type { ContainerInspect } from '../../../lib/docker/engine.ts';
 import { formatEndpoint, type ServiceState } from '../../../model/services/instance.ts';
 import { findReadKeyError, READS_MAX } from '../../../model/services/reads.ts';
 import type { HostAddress } from '../../address/host.ts';

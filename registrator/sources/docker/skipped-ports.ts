@@ -3,8 +3,8 @@
  * Logs again only when the reasons change.
  */
 
-import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
-import type { Logger } from '../../../lib/host/log.ts';
+import type { ContainerInspect } from '../../../lib/docker/engine.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import { getContainerName, type PortReport } from './services.ts';
 
 /**

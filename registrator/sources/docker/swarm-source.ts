@@ -5,6 +5,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { CheckContext } from '../../../health-checks/definition.ts';
+import { Backoff, sleep } from '../../../lib/async/wait.ts';
 import {
   type ContainerInspect,
   DockerEngine,
@@ -12,9 +13,8 @@ import {
   EngineError,
   type PortBinding,
   type SwarmService,
-} from '../../../lib/host/docker/engine.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+} from '../../../lib/docker/engine.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import { listRouteSettings } from '../../definitions/labels/settings.ts';
 import type { Sink } from '../../service/sink.ts';

@@ -4,8 +4,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { replaceStateFile } from '../../../lib/host/replace-file.ts';
+import { replaceStateFile } from '../../../lib/files/replace-file.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { parseObjectOrEmpty } from '../../../model/json.ts';
 import type { ConsulFile } from '../../definitions/consul/config-file.ts';
 import type { Dialect } from './dialect.ts';

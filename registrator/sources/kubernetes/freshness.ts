@@ -1,7 +1,7 @@
 /** Tracks whether the Kubernetes cache is current, using the same rules as the store's readers. */
 import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { ApiError } from './api/client.ts';
 
 const READER_NAME = 'kubernetes';

@@ -6,8 +6,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { SetIndex } from '../../../core/util/set-index.ts';
-import { type Logger, toErrorMessage } from '../../../lib/host/log.ts';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../../lib/async/wait.ts';
+import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';

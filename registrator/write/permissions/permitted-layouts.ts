@@ -4,7 +4,7 @@
  */
 import type { CallOptions } from '../../../client/kv/api.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
-import type { Logger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import type { Layout } from '../../layouts/layout.ts';
 import { isWritable, type Registry } from '../registries/registry.ts';
 

@@ -3,7 +3,7 @@
  * block all the others.
  */
 import type { CallOptions } from '../../../client/kv/api.ts';
-import type { Logger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import { buildEntries, type Entry } from '../../layouts/entries.ts';
 import type { Layout } from '../../layouts/layout.ts';
 import type { Service } from '../../service/service.ts';

@@ -8,8 +8,8 @@ import { randomBytes } from 'node:crypto';
 import type { Redis } from 'ioredis';
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../../client/kv/api.ts';
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
-import { onAbort } from '../../../lib/host/wait.ts';
+import { onAbort } from '../../../lib/async/wait.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { RedisLease } from './redis-lease.ts';
 import type { Registry, StoredKey, Write } from './registry.ts';
 

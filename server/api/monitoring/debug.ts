@@ -3,7 +3,7 @@
  * /debug/pprof.
  */
 import type { Hono } from 'hono';
-import { readDescriptorLimit } from '../../../lib/host/descriptors.ts';
+import { readDescriptorLimit } from '../../../lib/host/descriptor-limit.ts';
 import { redactArguments } from '../../config/secrets.ts';
 import type { RpcContext } from '../rpc/context.ts';
 

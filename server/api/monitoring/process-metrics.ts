@@ -1,8 +1,8 @@
 /** Process metrics, with the standard Prometheus client names. */
 import { readdirSync } from 'node:fs';
 import type { Registry } from 'prom-client';
-import { readDescriptorLimit } from '../../../lib/host/descriptors.ts';
-import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
+import { readDescriptorLimit } from '../../../lib/host/descriptor-limit.ts';
 import { createPlainMetrics } from './plain-metrics.ts';
 
 export function registerProcessMetrics(registry: Registry): void {

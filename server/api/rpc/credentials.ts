@@ -2,6 +2,8 @@
  * roster.Credentials: tokens, enrollment and revocations. Requests are validated here and decided when their entry is
  * applied (core/apply/credential-requests.ts). Secrets are replaced with their hashes before anything is replicated.
  */
+
+import { hashSecret, redactSecrets } from '../../../client/credentials/token-secret.ts';
 import type { MaybeError } from '../../../core/auth/auth-store.ts';
 import {
   checkCertificate,
@@ -27,7 +29,6 @@ import {
 } from '../../../core/wire/credentials.ts';
 import type { CredentialChange } from '../../../core/wire/stored.ts';
 import { type CallContext, type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
-import { hashSecret, redactSecrets } from '../../../lib/host/token-secret.ts';
 import { completeResponse, createResponseHeader, proposeRequest, type RpcContext } from './context.ts';
 import { logInWithPassword } from './login.ts';
 

@@ -4,12 +4,12 @@
  * credential also works as its user's password, and yields a token that ends with the credential.
  */
 
+import { isSecret } from '../../../client/credentials/token-secret.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type CallContext, type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
-import { isSecret } from '../../../lib/host/token-secret.ts';
 import { createResponseHeader, type RpcContext } from './context.ts';
 
 /** Maximum number of attempts to issue a token when the auth state changes after the password was verified. */

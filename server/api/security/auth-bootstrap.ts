@@ -8,7 +8,7 @@ import { ROOT_USER } from '../../../core/auth/auth-store.ts';
 import { ROOT_ROLE } from '../../../core/auth/permit.ts';
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { Logger } from '../../config/log.ts';
 import { hashPassword, type Passwords } from './passwords.ts';
 

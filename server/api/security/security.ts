@@ -1,8 +1,9 @@
 /** Authentication services: tokens, passwords, failed-login throttling, and notifications of user and role changes. */
+
+import { hashSecret, isSecret, redactSecrets } from '../../../client/credentials/token-secret.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { hashSecret, isSecret, redactSecrets } from '../../../lib/host/token-secret.ts';
 import { BCRYPT_COST } from '../../config/bcrypt-cost.ts';
 import { CredentialMonitor } from './credential-monitor.ts';
 import { CredentialUsage } from './credential-usage.ts';

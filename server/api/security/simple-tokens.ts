@@ -4,12 +4,12 @@
  * used for its TTL: each member reports the tokens it sees, and the leader removes expired tokens.
  */
 import { randomInt } from 'node:crypto';
+import { hashSecret } from '../../../client/credentials/token-secret.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { LoginToken } from '../../../core/auth/login-tokens.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { hashSecret } from '../../../lib/host/token-secret.ts';
 import type { KnownUser, Tokens } from './tokens.ts';
 
 /** etcd's default for --auth-token-ttl. */

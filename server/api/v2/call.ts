@@ -3,10 +3,10 @@
  * a certificate.
  */
 import type { Context } from 'hono';
+import { isSecret } from '../../../client/credentials/token-secret.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
 import { readCommonName } from '../../../lib/grpc/http2/common-name.ts';
-import { isSecret } from '../../../lib/host/token-secret.ts';
 import type { HttpEnvironment } from '../http/access-control.ts';
 import { HttpCall } from '../http/http-call.ts';
 import type { RpcContext } from '../rpc/context.ts';

@@ -3,8 +3,8 @@
  * while the data directory is empty. After that, membership is read from the data directory.
  */
 
+import { loadTls } from '../../../client/flags/connection.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { loadTls } from '../../../lib/flags/connection.ts';
 import type { DiscoveryFlags } from '../../config/discovery-flags.ts';
 import { computeMemberId } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';

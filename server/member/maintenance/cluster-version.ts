@@ -14,7 +14,7 @@ import {
 } from '../../../core/membership/roster-versions.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { Member } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 
 /** etcd: monitorVersionInterval. */
 const MONITOR_INTERVAL_MS = 4000;

@@ -9,7 +9,7 @@ import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import type { KvHashResult } from '../../../core/mvcc/kv-hash.ts';
 import type { Node } from '../../../core/node/node.ts';
 import { AlarmAction, AlarmType, type Member } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
 /** Generous, because the member hashes all of its data in the background. */

@@ -1,7 +1,7 @@
 /** Speeds up the first election after startup by advancing the election ticks, as etcd does. */
 
 import type { Node } from '../../../core/node/node.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 
 /** How long to wait for a peer to become reachable (etcd: rafthttp.ConnReadTimeout). */

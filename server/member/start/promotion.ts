@@ -2,7 +2,7 @@
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
 const RETRY_MS = 500;

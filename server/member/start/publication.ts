@@ -7,7 +7,7 @@ import { RosterError } from '../../../core/errors.ts';
 import type { Membership } from '../../../core/membership/membership.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { MemberAttributes } from '../../../core/wire/stored.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 
 /** Delay between attempts. Without a leader, each attempt runs until the normal request timeout. */
 const RETRY_MS = 500;

@@ -7,7 +7,7 @@
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
-import { sleep, waitForAbort } from '../../../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../../../lib/async/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
 /** Interval between startup progress messages. */

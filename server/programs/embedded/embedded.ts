@@ -4,7 +4,7 @@
  */
 import { createServer } from 'node:net';
 import { createOptionNameCheck, invalidOption } from '../../../client/kv/call-options.ts';
-import { startListening } from '../../../lib/host/listen.ts';
+import { startListening } from '../../../lib/net/listen.ts';
 import { createLogger } from '../../config/log.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import { startServer } from '../serve/serve.ts';

@@ -7,8 +7,8 @@ import { ManagedKeys } from '../../../client/presence/kept-keys.ts';
 import type { DesiredKeys } from '../../../client/presence/lease-writer.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { KeyValue, Member } from '../../../core/wire/messages.ts';
-import type { Logger } from '../../../lib/host/log.ts';
-import { Backoff } from '../../../lib/host/wait.ts';
+import { Backoff } from '../../../lib/async/wait.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import { parseObjectOrEmpty } from '../../../model/json.ts';
 
 export interface RegistrationOptions {

@@ -1,15 +1,15 @@
 /** `roster join`: adds this host to a running cluster. */
 import { Client } from '../../../client/etcd/client.ts';
-import type { TlsOptions } from '../../../client/transport/tls.ts';
-import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
-import { UsageError } from '../../../core/util/usage-error.ts';
 import {
   loadCredentials,
   loadTls,
   selectAuthMethod,
   splitEndpoints,
   withEtcdctlVariables,
-} from '../../../lib/flags/connection.ts';
+} from '../../../client/flags/connection.ts';
+import type { TlsOptions } from '../../../client/transport/tls.ts';
+import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { type FlagTable, type FlagValues, parseFlags, splitOperands } from '../../../lib/flags/table.ts';

@@ -9,7 +9,7 @@ import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../..
 import { rpcs } from '../../../core/rpc/table.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { setupError } from '../setup/files.ts';
 import type { MemberSetup } from '../setup/member-setup.ts';
 import { checkDataDir, SERVICES, systemctl } from '../setup/services.ts';

@@ -2,9 +2,9 @@
 import { existsSync, mkdirSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import { toErrorMessage } from '../../../lib/host/log.ts';
-import { readSmallFileSync } from '../../../lib/host/read-file.ts';
-import { replaceFile } from '../../../lib/host/replace-file.ts';
+import { readSmallFileSync } from '../../../lib/files/read-file.ts';
+import { replaceFile } from '../../../lib/files/replace-file.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 
 export function setupError(message: string, cause?: unknown): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, message, { cause });

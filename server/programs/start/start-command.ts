@@ -3,7 +3,7 @@
  */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { waitForAbort } from '../../../lib/host/wait.ts';
+import { waitForAbort } from '../../../lib/async/wait.ts';
 
 export interface StartCommand {
   /** The command name that follows `roster`. */

@@ -5,9 +5,9 @@
 import { networkInterfaces } from 'node:os';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
+import { readSmallFileSync } from '../../../lib/files/read-file.ts';
 import { describeFlags, VALUES_HELP } from '../../../lib/flags/help.ts';
 import { parseFlags } from '../../../lib/flags/table.ts';
-import { readSmallFileSync } from '../../../lib/host/read-file.ts';
 import { createLogger, type Logger } from '../../config/log.ts';
 import { Dns } from '../../member/discovery/dns.ts';
 import { lookUpSrvEndpoints } from '../../member/discovery/srv.ts';

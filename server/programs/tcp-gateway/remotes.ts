@@ -4,8 +4,8 @@
  */
 import { connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { buildServerNameOptions } from '../../../lib/host/server-name.ts';
-import { buildTrustOptions } from '../../../lib/host/trust-anchors.ts';
+import { buildServerNameOptions } from '../../../lib/tls/server-name.ts';
+import { buildTrustOptions } from '../../../lib/tls/trust-anchors.ts';
 
 export interface RemoteAddress {
   readonly host: string;

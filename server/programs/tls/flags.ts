@@ -1,4 +1,4 @@
-import { DEFAULT_ENDPOINT } from '../../../lib/flags/connection.ts';
+import { DEFAULT_ENDPOINT } from '../../../client/flags/connection.ts';
 import type { FlagTable } from '../../../lib/flags/table.ts';
 import { flag, integer, literal } from '../../../lib/flags/values.ts';
 

@@ -1,7 +1,7 @@
 /** Orders certificates by their start of validity, which has a resolution of one second. */
 import type { X509Certificate } from 'node:crypto';
-import { BACKDATE_MS } from '../../../lib/host/trust-anchors.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
+import { BACKDATE_MS } from '../../../lib/tls/trust-anchors.ts';
 
 export const readValidFromSeconds = ({ validFrom }: X509Certificate): number => Date.parse(validFrom) / 1000;
 

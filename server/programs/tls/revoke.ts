@@ -3,8 +3,6 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { Client } from '../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../client/etcd/credentials.ts';
-import { GrpcStatus, hasCode, otherError } from '../../../core/errors.ts';
-import { shell } from '../../../core/util/shell-words.ts';
 import {
   type ConnectionSettings,
   DEFAULT_ENDPOINT,
@@ -13,10 +11,12 @@ import {
   selectAuthMethod,
   splitEndpoints,
   withEtcdctlVariables,
-} from '../../../lib/flags/connection.ts';
+} from '../../../client/flags/connection.ts';
+import { GrpcStatus, hasCode, otherError } from '../../../core/errors.ts';
+import { shell } from '../../../core/util/shell-words.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import type { FlagValues } from '../../../lib/flags/table.ts';
-import { BACKDATE_MS } from '../../../lib/host/trust-anchors.ts';
+import { BACKDATE_MS } from '../../../lib/tls/trust-anchors.ts';
 import { readCertificate, readCertificates, resolveBundleFiles } from '../setup/bundle.ts';
 import { setupError } from '../setup/files.ts';
 import type { revokeFlags } from './flags.ts';

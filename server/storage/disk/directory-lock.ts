@@ -4,7 +4,7 @@
  */
 import { hostname } from 'node:os';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { claimDirectory, isOwnerName, type LockHolder } from './owner-socket.ts';
 import { isLockName, lockByPid } from './process-lock.ts';
 

@@ -10,7 +10,7 @@ import { type Generation, Overlay } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type BorrowedRow, toBorrowedRow } from '../../../core/util/borrowed-row.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { diskError, isDiskFullError } from './disk-error.ts';
 import { reserveUpTo } from './free-space.ts';
 import { LargeValuePool } from './large-values.ts';

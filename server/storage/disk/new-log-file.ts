@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import type { GetRemainingBytes } from '../../../core/log/disk.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 
 const FILE_MODE = 0o600;
 const { O_CREAT, O_TRUNC, O_WRONLY } = fs.constants;

@@ -13,7 +13,7 @@ import fs from 'node:fs';
 import net from 'node:net';
 import { hostname } from 'node:os';
 import { basename, dirname, join, resolve as resolvePath } from 'node:path';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { getErrorCode } from './disk-error.ts';
 
 const NAME_PATTERN = /^owner\.[0-9a-f]{16}(?:\.tmp)?$/;

@@ -4,7 +4,7 @@
  */
 import { lstatSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { startListening } from '../../../lib/host/listen.ts';
+import { startListening } from '../../../lib/net/listen.ts';
 import { isSecureUrl, parseSocketAddress } from '../../config/socket-address.ts';
 
 /** Maximum length of a Unix socket path, in bytes (sockaddr_un). */

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, type DetailedPeerCertificate, type PeerCertificate, type TLSSocket } from 'node:tls';
-import { allowsPurpose } from '../../../lib/host/trust-anchors.ts';
+import { allowsPurpose } from '../../../lib/tls/trust-anchors.ts';
 import type { TlsSettings } from './policy.ts';
 
 /** Maximum chain depth checked for revocation. Real chains are shorter. */

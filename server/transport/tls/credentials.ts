@@ -4,7 +4,7 @@
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { readSmallFile } from '../../../lib/host/read-file.ts';
+import { readSmallFile } from '../../../lib/files/read-file.ts';
 import { parsePemBlocks } from './pem.ts';
 import { parseRevocations, type Revocations } from './revocation.ts';
 

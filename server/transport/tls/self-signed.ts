@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join, resolve } from 'node:path';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { replaceFileSync } from '../../../lib/host/replace-file.ts';
+import { replaceFileSync } from '../../../lib/files/replace-file.ts';
 import type { KeyPair } from './issue.ts';
 
 /** A certificate that expires sooner than this is replaced at the next start. */

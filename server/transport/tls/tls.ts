@@ -4,7 +4,7 @@
  */
 import { constants } from 'node:crypto';
 import type { ConnectionOptions, PeerCertificate, TlsOptions } from 'node:tls';
-import { buildTrustOptions } from '../../../lib/host/trust-anchors.ts';
+import { buildTrustOptions } from '../../../lib/tls/trust-anchors.ts';
 import { checkServerCertificate } from './certificate-check.ts';
 import type { Credentials } from './credentials.ts';
 import { DEFAULT_POLICY, type TlsPolicy } from './policy.ts';

@@ -17,7 +17,7 @@ import { PersistentStream, type StreamOwner } from '../../../client/transport/pe
 import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { ClientRpc } from '../../../core/rpc/rpc.ts';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../../lib/async/wait.ts';
 
 export interface UpstreamOptions {
   readonly endpoints: readonly string[];

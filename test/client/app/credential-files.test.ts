@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import * as hostFiles from '../../../client/credentials/credential-files.ts';
 import { readPasswordFile, readTlsFiles } from '../../../client/index.ts';
-import * as hostFiles from '../../../lib/host/credential-files.ts';
-import { locateEngine } from '../../../lib/host/docker/locate.ts';
+import { locateEngine } from '../../../lib/docker/locate.ts';
 import { pem } from '../../server/member/peer/certificates.ts';
 
 let directory: string;

@@ -11,7 +11,7 @@ import { forgetInstances } from '../../../client/registration/forget.ts';
 import { runWriterRound } from '../../../client/registration/prune-writers.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { formatWriterPrefix, HOLDS_PREFIX, MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { startAgent } from '../../../registrator/agent/agent.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';

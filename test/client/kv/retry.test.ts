@@ -6,9 +6,9 @@ import { rosterError } from '../../../core/errors.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { KeyValue } from '../../../core/wire/messages.ts';
 import { withRetries } from '../../../ctl/commands/migrate/retry.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
-import { retry } from '../../../lib/host/retry.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { retry } from '../../../lib/async/retry.ts';
+import { sleep } from '../../../lib/async/wait.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { Registry, type RegistryOptions } from '../../../server/member/discovery/registry.ts';
 
 type Call = () => Promise<void>;

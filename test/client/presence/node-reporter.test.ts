@@ -4,7 +4,7 @@ import { Client } from '../../../client/etcd/client.ts';
 import { decodeText } from '../../../client/kv/key.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { buildFleet } from '../../../model/fleet/fleet.ts';
 import {
   formatNodePrefix,

@@ -5,7 +5,7 @@ import { connect } from '../../../client/index.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { pruneNodeRecords } from '../../../client/presence/prune-nodes.ts';
 import type { TxnRequest } from '../../../core/wire/messages.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { formatNodeKey, NODES_PREFIX, type NodeRecord, serializeNodeRecord } from '../../../model/fleet/node-record.ts';
 import { LEFTOVERS_MAX, RECENT_PROCESSES_MAX } from '../../../model/pruning.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { Rollout } from '../../../client/rollout/rollout.ts';
-import { type Logger, silentLogger } from '../../../lib/host/log.ts';
+import { type Logger, silentLogger } from '../../../lib/log/log.ts';
 import { formatGroupPrefix, parseBaseline, SECTIONS, type Section } from '../../../model/rollouts/records.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';

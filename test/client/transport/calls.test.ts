@@ -8,7 +8,7 @@ import { parseEndpoint } from '../../../client/transport/address.ts';
 import { ENDPOINTS_MAX, EndpointSet } from '../../../client/transport/endpoint-set.ts';
 import { WATCHES_MAX } from '../../../client/watch/watch-hub.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../../lib/async/wait.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
 
 const identity = (bytes: Buffer): Buffer => bytes;

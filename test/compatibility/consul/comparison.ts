@@ -1,6 +1,6 @@
 /** Sends each request to Consul and to Roster, and fails on any mismatch that differences.ts does not explain. */
 import { isDeepStrictEqual } from 'node:util';
-import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../../lib/async/wait.ts';
 import { eventually } from '../../registrator/wait.ts';
 import { readEnvInteger } from '../../support/tier.ts';
 import { type Datacenter, NODES, type NodeName } from './datacenter.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { type ConfdIo, runConfd } from '../../../confd/cli/cli.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-authority.ts';
 import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { startDns } from '../../support/dns.ts';

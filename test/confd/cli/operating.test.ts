@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type ConfdIo, runConfd } from '../../../confd/cli/cli.ts';
 import { Monitor, type StatusReport } from '../../../confd/cli/monitor.ts';
 import { formatStatusTable } from '../../../confd/cli/status-command.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { runConfd } from '../../../confd/cli/cli.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 
 /**
  * Simulates previewing a server's configuration on a laptop that lacks everything needed only for writing the files.

@@ -6,7 +6,7 @@ import { type ConfdIo, runConfd } from '../../../confd/cli/cli.ts';
 import { formatIdentity } from '../../../confd/cli/renderer-identity.ts';
 import { readSettings } from '../../../confd/cli/settings.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';

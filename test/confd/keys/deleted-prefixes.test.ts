@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { RendererFixture } from '../renderer-fixture.ts';

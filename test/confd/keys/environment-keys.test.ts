@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { runConfd } from '../../../confd/cli/cli.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 
 const environment = { DB_HOST: 'h', MAX__CONNS: '9', PROD_DB_HOST: 'p' };
 

@@ -6,7 +6,7 @@ import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { StoredKeys } from '../../../confd/keys/stored-keys.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { collectCatalog, type SavedCatalog, type StreamedCatalog } from '../../../model/holds/saved-catalog.ts';
 
 it('marks every instance in a directory as unproven when a restore brings it back', async () => {

@@ -4,7 +4,7 @@ import { DEFAULT_PAGE_SIZE } from '../../../client/kv/pages.ts';
 import type { Change } from '../../../confd/keys/key-tree.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { createStallingClient, type StallingClient } from '../stalling-client.ts';
 

@@ -5,7 +5,7 @@ import { listLogFiles } from '../../../confd/reload/nginx/log.ts';
 import { READ_BYTES_MAX, tailFile } from '../../../confd/reload/observe/log-tail.ts';
 import { LoggedErrors, QUOTED_LINE_LENGTH_MAX, QUOTED_LINES_MAX } from '../../../confd/reload/observe/observation.ts';
 import { isReloadConfirmed } from '../../../model/renderer-report.ts';
-import { parseResourcesWithSchema } from '../../docgen/fields/schemas.ts';
+import { parseResourcesWithSchema } from '../../packaging/docgen/fields/schemas.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();

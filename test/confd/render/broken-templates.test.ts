@@ -3,8 +3,8 @@ import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { AcceptedTemplates } from '../../../confd/render/accepted-templates.ts';
-import type { Logger } from '../../../lib/host/log.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { runConfd } from '../../../confd/cli/cli.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 
 const VALUES = 'services: {web: {a: "10.0.0.1:80"}}\napp: {x: 1, y: {z: 2}}\nprod: {app: {x: 3}}\n';
 

@@ -7,7 +7,7 @@ import { Client } from '../../../client/etcd/client.ts';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { CHANGED_KEYS_MAX, type FailureEvent, type ReloadEvent, type RenderEvent } from '../../../confd/events.ts';
 import { Renderer, type RendererOptions } from '../../../confd/render/renderer.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { scaleRuns } from '../../support/tier.ts';
 import { createStallingClient, type StallingClient } from '../stalling-client.ts';

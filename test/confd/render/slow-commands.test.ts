@@ -1,6 +1,6 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 

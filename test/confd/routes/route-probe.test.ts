@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { RouteProbe } from '../../../confd/routes/route-probe.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 
 it('reports the hosts that another site or an old file serves, and all hosts once the proxy stops', async () => {
   const shadowed = new Set(['b.com']);

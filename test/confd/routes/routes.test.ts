@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { RETENTION_MS, RouteMemory } from '../../../confd/routes/route-memory.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { collectClaims } from '../../../model/routes/claims.ts';
 import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { startApiAgent } from '../../registrator/serve/api/agent.ts';
 import { type RunningStore, startStore } from '../../registrator/store.ts';

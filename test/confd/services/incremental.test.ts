@@ -7,7 +7,7 @@ import { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../confd/services/service-reader.ts';
 import { NameCache } from '../../../confd/templates/name-lookups.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { ALL_SERVICES } from '../../../model/holds/hold-records.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { scaleRuns } from '../../support/tier.ts';

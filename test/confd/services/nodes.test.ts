@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
 import { Client } from '../../../client/etcd/client.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startEmbedded } from '../../support/embedded.ts';

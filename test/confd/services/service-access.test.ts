@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { runConfd } from '../../../confd/cli/cli.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startEmbedded } from '../../support/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';

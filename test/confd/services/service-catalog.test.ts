@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
-import { Notifier } from '../../../lib/host/notifier.ts';
+import { Notifier } from '../../../lib/async/notifier.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 const fixture = new RendererFixture();

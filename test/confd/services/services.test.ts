@@ -5,7 +5,7 @@ import { createCatalogFileStorage } from '../../../client/catalog/catalog-storag
 import type { Client } from '../../../client/etcd/client.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
 import type { RendererOptions } from '../../../confd/render/renderer.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { computeRenderedState } from '../../../model/fleet/rendered.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import {

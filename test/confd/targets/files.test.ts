@@ -17,7 +17,7 @@ import { createMarker, inspectTarget, removeMarker, stageFile, swapTarget } from
 import { TemplateCache } from '../../../confd/templates/template-cache.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { OUTPUT_BYTES_MAX, runCommand } from '../../../lib/process/command.ts';
-import { parseResourcesWithSchema } from '../../docgen/fields/schemas.ts';
+import { parseResourcesWithSchema } from '../../packaging/docgen/fields/schemas.ts';
 
 let directory: string;
 beforeEach(async () => {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
+import type { CatalogEntry, CatalogSource } from '../../../confd/templates/sources/catalog.ts';
+import type { ServiceInstance, ServiceQuery } from '../../../confd/templates/sources/services.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
-import type { CatalogEntry, CatalogSource } from '../../../lib/go-template/catalog.ts';
-import type { ServiceInstance, ServiceQuery } from '../../../lib/go-template/services.ts';
 
 const KEYS = {
   '/t/a/b': '1',

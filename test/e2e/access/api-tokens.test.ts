@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { runInit } from '../../../server/programs/init/command.ts';
+import { runInit } from '../../../cli/init/command.ts';
 import { runTls } from '../../../server/programs/tls/command.ts';
 import { Prometheus } from '../../server/api/monitoring/prometheus.ts';
 import { findPeer } from '../../support/peers.ts';

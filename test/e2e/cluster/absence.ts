@@ -4,7 +4,7 @@
  */
 import { Client } from '../../../client/etcd/client.ts';
 import { RosterError } from '../../../core/errors.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { Ledger } from '../../support/ledger.ts';
 import type { Cluster } from './cluster.ts';
 import type { Member } from './processes.ts';

@@ -22,7 +22,7 @@ import {
   StatusResponse,
 } from '../../../core/wire/messages.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 
 const CALL_TIMEOUT_MS = 5_000;
 const PAGE_SIZE = 1_000;

@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Prng } from '../../../core/util/prng.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { byTier } from '../../support/tier.ts';
 import { atExit } from './at-exit.ts';
 import { Cluster } from './cluster.ts';

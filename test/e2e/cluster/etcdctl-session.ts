@@ -5,7 +5,7 @@
  */
 import { execFile } from 'node:child_process';
 import { expect } from 'vitest';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { Cluster } from './cluster.ts';
 import { type ClusterKind, Member } from './processes.ts';
 

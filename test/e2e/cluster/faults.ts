@@ -4,7 +4,7 @@
  */
 
 import type { Prng } from '../../../core/util/prng.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { Cluster } from './cluster.ts';
 import type { SmallDisk } from './disk.ts';
 import type { Member } from './processes.ts';

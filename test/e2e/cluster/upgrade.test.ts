@@ -1,6 +1,6 @@
 import { afterAll, expect, it } from 'vitest';
-import { generateSecret, hashSecret } from '../../../lib/host/token-secret.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { generateSecret, hashSecret } from '../../../client/credentials/token-secret.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { findExecutable } from '../../support/executable.ts';
 import { RELEASED_VERSIONS } from '../../support/released-versions.ts';
 import { rosterMain } from '../../support/roster.ts';

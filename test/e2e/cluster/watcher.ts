@@ -9,7 +9,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { WatchCursor } from './timeline.ts';
 
 const CONNECT_TIMEOUT_MS = 300;

@@ -18,7 +18,7 @@ import {
   RangeRequest,
   type TxnResponse,
 } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { Ledger } from '../../support/ledger.ts';
 import type { Cluster } from './cluster.ts';
 import { History, type Operation, type Reply } from './history.ts';

@@ -5,7 +5,7 @@ import { Client } from '../../../client/etcd/client.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest } from '../../../core/wire/messages.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { Ledger, WatchRecorder } from '../../support/ledger.ts';
 import { findPeer } from '../../support/peers.ts';

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { runConfd } from '../../../confd/cli/cli.ts';
-import { type Logger, silentLogger } from '../../../lib/host/log.ts';
+import { type Logger, silentLogger } from '../../../lib/log/log.ts';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { type Outcome, type RunOptions, rosterctl } from '../../ctl/run-ctl.ts';
 import { eventually } from '../../registrator/wait.ts';

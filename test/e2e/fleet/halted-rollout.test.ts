@@ -5,7 +5,7 @@ import { Client } from '../../../client/etcd/client.ts';
 import { nested, put } from '../../../client/kv/txn.ts';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { runStatus } from '../../../confd/cli/status-command.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { nestWrites, splitIntoChunks } from '../../../model/nested-writes.ts';
 import { formatSubscriberKey } from '../../../model/releases/report.ts';
 import { RANGE_KEYS_MAX } from '../../../server/api/monitoring/rollout-problems.ts';

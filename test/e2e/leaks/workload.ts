@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import { type Client, connect } from '../../../client/index.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { formatNodePrefix, parseNodeRecord } from '../../../model/fleet/node-record.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import type { FaultProxy } from '../../support/fault-proxy.ts';

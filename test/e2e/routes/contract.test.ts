@@ -7,7 +7,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
-import { withTimeout } from '../../../lib/host/wait.ts';
+import { withTimeout } from '../../../lib/async/wait.ts';
 import { sendSignal } from '../../../lib/process/process-group.ts';
 import { isRunning } from '../../../lib/process/process-table.ts';
 import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-authority.ts';

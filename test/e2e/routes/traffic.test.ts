@@ -6,7 +6,7 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, type TestContext } from 'vitest';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { describeFinding } from '../../../model/traffic/finding-text.ts';
 import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
 import { type Finding, parseTrafficRecord } from '../../../model/traffic/records.ts';

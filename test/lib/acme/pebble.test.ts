@@ -6,7 +6,7 @@ import type { Order } from '../../../lib/acme/authority.ts';
 import { AcmeClient, type AcmeClientOptions } from '../../../lib/acme/client.ts';
 import { computeThumbprint, generateKey } from '../../../lib/acme/keys.ts';
 import { parseCertificate } from '../../../lib/certificates/certificate.ts';
-import { CERTIFICATE_PATTERN } from '../../../lib/host/trust-anchors.ts';
+import { CERTIFICATE_PATTERN } from '../../../lib/tls/trust-anchors.ts';
 import { type PebbleOptions, startPebble } from '../../support/pebble.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';

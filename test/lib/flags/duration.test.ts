@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { sleep } from '../../../lib/async/wait.ts';
 import { parseDuration, parseGoDuration } from '../../../lib/flags/duration.ts';
-import { sleep } from '../../../lib/host/wait.ts';
 
 describe('Go duration strings', () => {
   it.each([

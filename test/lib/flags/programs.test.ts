@@ -10,7 +10,7 @@ import { normalizeArgs } from '../../../ctl/input/arguments.ts';
 import { parseDurationFlag } from '../../../lib/cli/values.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import { parseFlags } from '../../../lib/flags/table.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { readServeFlags } from '../../../server/config/serve-flags.ts';
 import { readProxyFlags } from '../../../server/programs/grpc-proxy/flags.ts';
 import { gatewayFlags } from '../../../server/programs/tcp-gateway/flags.ts';

@@ -2,10 +2,10 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { silentLogger } from '../../../lib/host/log.ts';
-import { signalToExitCode } from '../../../lib/host/stop-requests.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { listProcesses, readArguments } from '../../../lib/process/process-table.ts';
 import { Program, type ProgramOptions } from '../../../lib/process/program.ts';
+import { signalToExitCode } from '../../../lib/process/stop-requests.ts';
 import { createTempDirFactory, writeFiles } from '../../ctl/temp-dirs.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { EventLog } from './event-log.ts';

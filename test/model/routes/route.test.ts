@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isForbiddenAddress } from '../../../lib/host/forbidden-address.ts';
+import { isForbiddenAddress } from '../../../lib/net/forbidden-address.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { canonicalizeAddress, classifyAddress } from '../../../model/routes/address-class.ts';
 import { declareRoutes } from '../../../model/routes/declaration.ts';

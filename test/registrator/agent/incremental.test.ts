@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
 import { ReportSource } from '../../../registrator/agent/reports.ts';
 import { FlapDamper } from '../../../registrator/health/flap-damper.ts';

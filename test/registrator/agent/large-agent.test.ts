@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
-import { waitForAbort } from '../../../lib/host/wait.ts';
+import { waitForAbort } from '../../../lib/async/wait.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { buildEntries } from '../../../registrator/layouts/entries.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { Service } from '../../../registrator/service/service.ts';

@@ -1,6 +1,6 @@
 import type { networkInterfaces } from 'node:os';
 import { describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
 import { formatInstanceKey, normalizePrefix } from '../../../model/services/layout.ts';
 import { hostAddresses } from '../../../registrator/address/host.ts';

@@ -1,7 +1,7 @@
 /** Containers and Kubernetes Services for the route tests. */
 import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../health-checks/resolver.ts';
-import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
+import type { ContainerInspect } from '../../../lib/docker/engine.ts';
 import { resolveContainerOptions } from '../../../registrator/agent/agent.ts';
 import { type ContainerReport, evaluateContainer } from '../../../registrator/sources/docker/services.ts';
 import { SERVICES, SLICES } from '../../../registrator/sources/kubernetes/api/resources.ts';

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import type { MarkerClient } from '../../../client/registration/marker-writer.ts';
 import { rosterError } from '../../../core/errors.ts';
-import { silentLogger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { isUsable } from '../../../model/services/catalog.ts';
 import {

@@ -1,5 +1,5 @@
 /** The faults and changes that a run mixes. Each one resolves when it has ended. */
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { GroupRecord, RecordContents } from '../../../model/certificates/records.ts';
 import { replaceValue } from '../../../model/certificates/register.ts';
 import { formatChain } from './system/certificates.ts';

@@ -1,5 +1,5 @@
 /** Hostile services publish 1,000 routes, and honest services add hosts in the meantime. */
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS } from './system/time.ts';
 import type { World } from './system/world.ts';
 

@@ -1,7 +1,7 @@
 /** A single run: bursts of faults, aimed at the orders in progress, alternate with calm periods. */
 import type { Prng } from '../../../core/util/prng.ts';
-import { Notifier } from '../../../lib/host/notifier.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { Notifier } from '../../../lib/async/notifier.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { Journal } from '../outages/journal.ts';
 import { currentProcess, nowMs } from '../outages/platform/scheduler.ts';
 import { checkLimits } from './checks/limits.ts';

@@ -1,6 +1,6 @@
 /** The timeline of a run. Its digest shows whether two runs were identical. */
 import { createHash } from 'node:crypto';
-import type { Logger } from '../../../lib/host/log.ts';
+import type { Logger } from '../../../lib/log/log.ts';
 import { nowMs } from './platform/scheduler.ts';
 
 export const formatTime = (ms: number): string => `${(ms / 1_000).toFixed(3)} s`;

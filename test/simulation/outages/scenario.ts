@@ -1,6 +1,6 @@
 /** A single run: starts a fleet, injects overlapping faults, ends them, and waits for the outputs to converge. */
 import type { Prng } from '../../../core/util/prng.ts';
-import { sleep } from '../../../lib/host/wait.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import { READMISSION_MS, RECONNECT_MS, WRITE_RETRY_MS } from './checks/bounds.ts';
 import { Checker } from './checks/checker.ts';
 import { ACCESS_FAULTS } from './faults/access.ts';

@@ -8,7 +8,7 @@ import type { Client } from '../../../../client/etcd/client.ts';
 import { retryTransient } from '../../../../client/kv/retry-transient.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
 import { isTransient, RosterError } from '../../../../core/errors.ts';
-import { ScheduledTask } from '../../../../lib/host/scheduled-task.ts';
+import { ScheduledTask } from '../../../../lib/async/scheduled-task.ts';
 import { RequestError } from '../../../request-error.ts';
 import { type Access, Caller } from './caller.ts';
 import { Grants } from './grants.ts';

@@ -1,9 +1,9 @@
 /** Request tokens. A token is either a store user's `NAME:PASSWORD` or a token issued by the store. */
 import { createHash } from 'node:crypto';
 import type { Context } from 'hono';
+import { describeTokenFault, isSecret, SECRET_PREFIX } from '../../../../client/credentials/token-secret.ts';
 import { readJwtUser } from '../../../../client/transport/jwt.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
-import { describeTokenFault, isSecret, SECRET_PREFIX } from '../../../../lib/host/token-secret.ts';
 import { RequestError } from '../../../request-error.ts';
 
 /** Reads the token from any of the headers or parameters that Consul clients use. */

@@ -1,7 +1,7 @@
 /** Routes for listing, health-checking and registering this agent's services. */
 import { createHash } from 'node:crypto';
 import { type Context, Hono } from 'hono';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import { resolveConsulId } from '../../../../model/services/consul-view.ts';
 import { waitForStore } from '../../../agent/store-wait.ts';
 import { fromRequest } from '../../../definitions/consul/form.ts';

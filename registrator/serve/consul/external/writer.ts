@@ -8,7 +8,7 @@ import { keyBytes } from '../../../../client/kv/key.ts';
 import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
 import { del, hasLease, put, unchangedSince } from '../../../../client/kv/txn.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 import { resolveNodeName } from '../../../../model/fleet/catalog-node.ts';
 import { serializeExternalNode } from '../../../../model/fleet/node-details.ts';
 import { formatExternalNodeKey, formatNodePrefix } from '../../../../model/fleet/node-record.ts';

@@ -8,8 +8,8 @@ import type { Freshness, FreshnessTracker } from '../../../../client/mirror/fres
 import { mirror } from '../../../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../../../client/mirror/report.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
-import { onAbort, sleep } from '../../../../lib/host/wait.ts';
+import { onAbort, sleep } from '../../../../lib/async/wait.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 import { RequestError } from '../../../request-error.ts';
 import type { Span } from '../access/transactions.ts';
 import { confirmRevision } from '../protocol/quorum.ts';

@@ -3,7 +3,7 @@ import type { z } from 'zod';
 import { SkippedKeys } from '../../../../client/mirror/skipped-keys.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../../core/wire/messages.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 
 /** Maximum number of invalid records tracked. Additional records are not logged. */
 export const REPORTS_MAX = 1_000;

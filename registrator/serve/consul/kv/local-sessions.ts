@@ -4,7 +4,7 @@
  */
 import type { Client } from '../../../../client/etcd/client.ts';
 import { isPermanent, RosterError } from '../../../../core/errors.ts';
-import { Backoff, sleep, waitForAbort } from '../../../../lib/host/wait.ts';
+import { Backoff, sleep, waitForAbort } from '../../../../lib/async/wait.ts';
 import { RequestError } from '../../../request-error.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
 import { sessionKey } from './entry.ts';

@@ -2,7 +2,7 @@
 import { Hono } from 'hono';
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Readers } from '../../../../client/mirror/report.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 import { normalizePrefix } from '../../../../model/services/layout.ts';
 import type { CallerCache } from '../access/callers.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';

@@ -6,7 +6,7 @@ import { absent, del, get, getKeyValueAt, put, unchanged } from '../../../../cli
 import { RosterError } from '../../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
-import { Backoff, sleep } from '../../../../lib/host/wait.ts';
+import { Backoff, sleep } from '../../../../lib/async/wait.ts';
 import { RequestError } from '../../../request-error.ts';
 import { packOps } from '../access/transactions.ts';
 import { buildCommit } from './commit.ts';

@@ -1,6 +1,6 @@
 /** `/v1/txn`: applies multiple KV operations atomically. */
 import { type Context, Hono } from 'hono';
-import { toErrorMessage } from '../../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../../lib/log/log.ts';
 import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
 import { LargeInteger, parseLosslessJson, sendKvJson, toEntryView } from './json.ts';

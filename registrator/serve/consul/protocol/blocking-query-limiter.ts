@@ -1,8 +1,8 @@
 /** Limits the agent's blocking queries so that they never exhaust the connections needed for registrations. */
 import type { ServerResponse } from 'node:http';
 import type { Context } from 'hono';
-import { readConnectionBudget } from '../../../../lib/host/descriptors.ts';
-import { onAbort } from '../../../../lib/host/wait.ts';
+import { onAbort } from '../../../../lib/async/wait.ts';
+import { readConnectionBudget } from '../../../../lib/host/descriptor-limit.ts';
 import { RequestError } from '../../../request-error.ts';
 import { Pacer } from '../../http/pacer.ts';
 

@@ -3,8 +3,8 @@ import http, { type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import type { Status } from 'kubernetes-types/meta/v1.js';
 import { ROSTER_VERSION } from '../../../../core/util/roster-version.ts';
-import { toErrorMessage } from '../../../../lib/host/log.ts';
-import { onAbort, sleep } from '../../../../lib/host/wait.ts';
+import { onAbort, sleep } from '../../../../lib/async/wait.ts';
+import { toErrorMessage } from '../../../../lib/log/log.ts';
 import { parseObjectOrEmpty, stringifyScalar } from '../../../../model/json.ts';
 import type { Credentials } from './credentials.ts';
 

@@ -4,8 +4,8 @@ import { readFile } from 'node:fs/promises';
 import type { RequestOptions } from 'node:https';
 import { z } from 'zod';
 import { UsageError } from '../../../../core/util/usage-error.ts';
-import { buildServerNameOptions } from '../../../../lib/host/server-name.ts';
-import { buildTrustOptions } from '../../../../lib/host/trust-anchors.ts';
+import { buildServerNameOptions } from '../../../../lib/tls/server-name.ts';
+import { buildTrustOptions } from '../../../../lib/tls/trust-anchors.ts';
 import { parseObjectOrEmpty } from '../../../../model/json.ts';
 import {
   type AccessOptions,

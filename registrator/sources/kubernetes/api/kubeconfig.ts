@@ -6,7 +6,7 @@ import { decodeText } from '../../../../core/util/decode-text.ts';
 import { UsageError } from '../../../../core/util/usage-error.ts';
 import type { Environment } from '../../../../lib/flags/environment.ts';
 import { parseYaml } from '../../../../lib/formats/yaml.ts';
-import { toErrorMessage } from '../../../../lib/host/log.ts';
+import { toErrorMessage } from '../../../../lib/log/log.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 
 const SERVICE_ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount';

@@ -3,7 +3,7 @@
  * event changes the cache, so a failure leaves the last known state in place.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { Backoff, onAbort, sleep } from '../../../../lib/host/wait.ts';
+import { Backoff, onAbort, sleep } from '../../../../lib/async/wait.ts';
 import { ApiError, type KubernetesApi } from './client.ts';
 import { type ApiObject, checkCount, formatObjectKey, listAll, type Resource } from './resources.ts';
 

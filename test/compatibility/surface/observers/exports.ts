@@ -1,8 +1,8 @@
 /** Observes the package's exports: values by loading the build, and types and members by parsing its source. */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { listMembers } from '../../../../docgen/client/members.ts';
-import { Project } from '../../../../docgen/client/modules.ts';
+import { listMembers } from '../../../../packaging/docgen/client/members.ts';
+import { Project } from '../../../../packaging/docgen/client/modules.ts';
 import { readManifest } from './build.ts';
 
 export function observeExports(build: string): string[] {

@@ -12,10 +12,10 @@ import { variableNameToKey } from '../../../../confd/keys/backends/environment.t
 import { FILE_BYTES_MAX, FILES_MAX, FilesBackend } from '../../../../confd/keys/backends/files.ts';
 import { BackendKeySource } from '../../../../confd/keys/backends/listed-keys.ts';
 import { RedisBackend } from '../../../../confd/keys/backends/redis.ts';
+import { SETTLE_MS, waitUntilSettled } from '../../../../lib/files/settled.ts';
 import { DEPTH_MAX } from '../../../../lib/formats/depth.ts';
 import { parseValues } from '../../../../lib/formats/value-file.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
-import { SETTLE_MS, waitUntilSettled } from '../../../../lib/host/settled.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { flattenTree } from '../../../../model/config/tree.ts';
 
 const parseToKeys = (text: string | Buffer, name = 'values.yaml') =>

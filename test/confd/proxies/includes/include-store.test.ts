@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { INCLUDE_BYTES_MAX, INCLUDE_FILES_MAX } from '../../../../confd/proxies/includes/include-files.ts';
 import { IncludeStore, RECHECK_MS } from '../../../../confd/proxies/includes/include-store.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 
 /** The model proxy rejects `bad`, and `use` without `define`. */
 function createFixture() {

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { generateSecret } from '../../../../client/credentials/token-secret.ts';
 import { Client } from '../../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
-import { generateSecret } from '../../../../lib/host/token-secret.ts';
 import { listGrants } from '../../../../model/access/presets.ts';
 import { CERTIFICATES_PREFIX } from '../../../../model/certificates/record-keys.ts';
 import { TRAFFIC_PREFIX } from '../../../../model/traffic/prefix.ts';

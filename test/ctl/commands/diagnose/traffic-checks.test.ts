@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { generateSecret } from '../../../../client/credentials/token-secret.ts';
 import { Client } from '../../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import { LISTED_USERS_MAX } from '../../../../ctl/commands/diagnose/traffic-checks.ts';
-import { generateSecret } from '../../../../lib/host/token-secret.ts';
 import { TRAFFIC_PREFIX } from '../../../../model/traffic/prefix.ts';
 import { formatTrafficKey } from '../../../../model/traffic/records.ts';
 import { buildReportKeys } from '../../../model/fleet/certificate-reports.ts';

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect as connectBrowser } from '../../../../client/browser/index.ts';
+import { isSecret } from '../../../../client/credentials/token-secret.ts';
 import { connect, readTokenFile } from '../../../../client/index.ts';
 import type { Credential } from '../../../../core/wire/credentials.ts';
 import { findExpiringTokens } from '../../../../ctl/commands/diagnose/token-checks.ts';
-import { isSecret } from '../../../../lib/host/token-secret.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { enableTokens, type TokenCluster } from '../../../support/tokens.ts';
 

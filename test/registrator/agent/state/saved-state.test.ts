@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { CHECK_DEFAULTS, type Check, type Probe } from '../../../../health-checks/check.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { monotonicMs } from '../../../../lib/host/boot.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { DesiredState, MAINTENANCE_ENTRIES_MAX } from '../../../../registrator/agent/desired/desired.ts';
 import { AgentStatePersister } from '../../../../registrator/agent/state/agent-memory.ts';
 import {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
-import { parseDefinitionsWithSchema } from '../../../docgen/fields/schemas.ts';
+import { parseDefinitionsWithSchema } from '../../../packaging/docgen/fields/schemas.ts';
 
 const buildToml = (attrs: string): string => `[[service]]\nname = "web"\nport = 80\nattrs = { ${attrs} }\n`;
 const buildHcl = (meta: string): string => `service {\n name = "web"\n port = 80\n meta { ${meta} }\n}\n`;

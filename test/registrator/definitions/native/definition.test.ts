@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { FILE_SERVICES_MAX } from '../../../../registrator/sources/files/format.ts';
-import { parseDefinitionsWithSchema } from '../../../docgen/fields/schemas.ts';
+import { parseDefinitionsWithSchema } from '../../../packaging/docgen/fields/schemas.ts';
 
 /** Returns the services, or throws an error that lists every problem in the file. */
 function parseDefinitions(name: string, text: string) {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { parseConsulRegistration } from '../../../../registrator/definitions/consul/form.ts';
 import { parseNativeRegistration } from '../../../../registrator/definitions/native/registration.ts';
 import type { SourceContext } from '../../../../registrator/definitions/source-context.ts';

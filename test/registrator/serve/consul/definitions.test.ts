@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { computeConsulStatus, resolveConsulId, resolveConsulMeta } from '../../../../model/services/consul-view.ts';
 import { type InstanceRecord, parseInstanceRecord, serializeInstance } from '../../../../model/services/layout.ts';
 import { HostnameResolver, REFRESH_MS, RETRY_MS } from '../../../../registrator/address/hostnames.ts';

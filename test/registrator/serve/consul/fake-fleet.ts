@@ -7,7 +7,7 @@ import { rosterError } from '../../../../core/errors.ts';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { EventType, ResponseHeader } from '../../../../core/wire/messages.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { NODES_PREFIX } from '../../../../model/fleet/node-record.ts';
 import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { LocalNode } from '../../../../registrator/catalog/local-node.ts';

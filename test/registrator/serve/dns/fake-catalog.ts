@@ -3,7 +3,7 @@ import type { WatchItem } from '../../../../client/kv/api.ts';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { EventType, type KeyValue, ResponseHeader } from '../../../../core/wire/messages.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 
 export const ROOT = '/catalog/';

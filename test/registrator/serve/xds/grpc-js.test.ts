@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
 import { eventually } from '../../wait.ts';
 import { jsonPair, startMutableCatalog } from '../dns/fake-catalog.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GrpcStatus } from '../../../../core/errors.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { NAMES_MAX } from '../../../../registrator/serve/xds/client-stream.ts';
 import { Cluster, Listener } from '../../../../registrator/serve/xds/messages.ts';
 import { toTypeUrl } from '../../../../registrator/serve/xds/resources.ts';

@@ -4,7 +4,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ContainerInspect, EngineEvent } from '../../../../lib/host/docker/engine.ts';
+import type { ContainerInspect, EngineEvent } from '../../../../lib/docker/engine.ts';
 
 export class FakeEngine {
   readonly containers = new Map<string, ContainerInspect>();

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { locateEngine } from '../../../../lib/host/docker/locate.ts';
+import { locateEngine } from '../../../../lib/docker/locate.ts';
 
 let directory: string;
 beforeEach(async () => {

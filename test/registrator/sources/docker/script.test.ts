@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { DockerEngine, EngineError } from '../../../../lib/host/docker/engine.ts';
+import { DockerEngine, EngineError } from '../../../../lib/docker/engine.ts';
 import { createScriptProbe } from '../../../../registrator/sources/docker/script.ts';
 import { type Engine, findDockerSkipReason, startDocker } from '../../../support/docker.ts';
 import { findPeer } from '../../../support/peers.ts';

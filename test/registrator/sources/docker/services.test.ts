@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
-import { type ContainerInspect, negotiateApiVersion, parseEngineAddress } from '../../../../lib/host/docker/engine.ts';
+import { type ContainerInspect, negotiateApiVersion, parseEngineAddress } from '../../../../lib/docker/engine.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import { parseAddressRules } from '../../../../registrator/address/rules.ts';
 import { parseTaggedRules } from '../../../../registrator/address/tagged.ts';

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
-import { BODY_BYTES_MAX, CONCURRENT_INSPECTIONS_MAX, EVENT_CHARS_MAX } from '../../../../lib/host/docker/engine.ts';
+import { BODY_BYTES_MAX, CONCURRENT_INSPECTIONS_MAX, EVENT_CHARS_MAX } from '../../../../lib/docker/engine.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import {
   computeFingerprint,

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
-import type { SwarmService } from '../../../../lib/host/docker/engine.ts';
+import type { SwarmService } from '../../../../lib/docker/engine.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import { SwarmSource, type SwarmSourceOptions } from '../../../../registrator/sources/docker/swarm-source.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { decodeText } from '../../../../core/util/decode-text.ts';
 import { isDefinitionFile, parseDefinitions } from '../../../../registrator/sources/files/format.ts';
-import { parseDefinitionsWithSchema } from '../../../docgen/fields/schemas.ts';
+import { parseDefinitionsWithSchema } from '../../../packaging/docgen/fields/schemas.ts';
 
 /** Tests the many ways in which users write service files, each with the expected services or error. */
 

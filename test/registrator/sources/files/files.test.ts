@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import { createApiSources } from '../../../../registrator/sources/api/sources.ts';
 import { FILE_BYTES_MAX, FILES_MAX } from '../../../../registrator/sources/files/read.ts';

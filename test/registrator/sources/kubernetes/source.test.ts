@@ -1,8 +1,8 @@
 /** Compares the list, watch and join logic against a naive model, under random changes and faults in virtual time. */
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { silentLogger } from '../../../../lib/host/log.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import type { Service } from '../../../../registrator/service/service.ts';
 import {
   ApiError,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
-import { silentLogger } from '../../../../lib/host/log.ts';
+import { silentLogger } from '../../../../lib/log/log.ts';
 import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { EtcdRegistry } from '../../../../registrator/write/registries/etcd-registry.ts';
 import { RedisRegistry } from '../../../../registrator/write/registries/redis-registry.ts';

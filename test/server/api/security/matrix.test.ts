@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { generateSecret, hashSecret } from '../../../../client/credentials/token-secret.ts';
 import { GrpcStatus, rosterError } from '../../../../core/errors.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
-import { generateSecret, hashSecret } from '../../../../lib/host/token-secret.ts';
 import {
   compare,
   deleteRequest,

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { generateSecret } from '../../../../client/credentials/token-secret.ts';
 import { Client } from '../../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
@@ -18,7 +19,6 @@ import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { toJson } from '../../../../core/wire/json.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import type { Method } from '../../../../lib/grpc/call/service.ts';
-import { generateSecret } from '../../../../lib/host/token-secret.ts';
 import { HealthCounts } from '../../../../server/api/monitoring/health-counts.ts';
 import { createLogger } from '../../../../server/config/log.ts';
 import {

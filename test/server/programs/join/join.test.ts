@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { runInit } from '../../../../cli/init/command.ts';
 import { Client } from '../../../../client/etcd/client.ts';
-import { runInit } from '../../../../server/programs/init/command.ts';
 import { runJoin } from '../../../../server/programs/join/command.ts';
 import { findLongestRetention } from '../../../../server/programs/join/retention.ts';
 import { SettingsFile } from '../../../../server/programs/setup/settings-file.ts';

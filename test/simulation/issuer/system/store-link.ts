@@ -1,7 +1,7 @@
 /** Connects one run of a renderer's replica to the store, in the way of `CertificateGroup`. */
 import type { Change, Replica, StoredRecord } from '../../../../confd/routes/certificates/replica.ts';
-import { Notifier } from '../../../../lib/host/notifier.ts';
-import { ScheduledTask } from '../../../../lib/host/scheduled-task.ts';
+import { Notifier } from '../../../../lib/async/notifier.ts';
+import { ScheduledTask } from '../../../../lib/async/scheduled-task.ts';
 import type { RecordPath } from '../../../../model/certificates/record-keys.ts';
 import { currentProcess } from '../../outages/platform/scheduler.ts';
 import type { Context } from './context.ts';

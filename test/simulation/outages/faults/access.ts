@@ -1,6 +1,6 @@
 /** Faults that revoke and later restore permissions. Any run that includes them has authentication enabled. */
 import type { Client } from '../../../../client/etcd/client.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import type { Grant } from '../../../../model/access/presets.ts';
 import { AGENT_GRANTS, READER_GRANTS } from '../system/fleet.ts';
 import type { Denial } from '../system/reader.ts';

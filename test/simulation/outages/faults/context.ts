@@ -1,7 +1,7 @@
 /** Shared context for fault injectors. */
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Prng } from '../../../../core/util/prng.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import type { Checker } from '../checks/checker.ts';
 import type { Journal } from '../journal.ts';
 import type { Fleet } from '../system/fleet.ts';

@@ -1,7 +1,7 @@
 /** The outputs that an agent serves from its catalog, without the network listeners. */
 import type { Hono } from 'hono';
 import { decode } from '../../../../core/wire/binary.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
 import { OnDemandCatalog } from '../../../../registrator/catalog/on-demand.ts';

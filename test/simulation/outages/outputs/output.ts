@@ -2,7 +2,7 @@
 import type { CatalogStorage } from '../../../../client/catalog/catalog-storage.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Freshness } from '../../../../client/mirror/freshness.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 
 /** A list requested by a user. `lock` is not a service but a leased key outside the service prefixes. */
 export interface Query {

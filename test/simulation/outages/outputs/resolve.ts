@@ -1,7 +1,7 @@
 /** An application that calls `client.resolve`. */
 import { Service } from '../../../../client/catalog/service.ts';
 import { RosterError } from '../../../../core/errors.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { type Output, type Program, type Query, SERVICE_QUERIES } from './output.ts';
 

@@ -147,7 +147,7 @@ const PATH_OPERATIONS = {
   },
 };
 
-/** Replacements for the descriptor-based calls in lib/host/file-calls.ts. */
+/** Replacements for the descriptor-based calls in lib/files/file-operations.ts. */
 export const DESCRIPTOR_OPERATIONS = {
   async open(path: string, flags: number, mode?: number) {
     const inode = await openInode(path, flags, mode);

@@ -1,6 +1,6 @@
 /** The changes and faults of a run. Each resolves once it has ended. */
 import type { Prng } from '../../../../core/util/prng.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import type { Journal } from '../journal.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import type { Host } from './host.ts';

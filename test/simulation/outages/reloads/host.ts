@@ -3,8 +3,8 @@ import { EventEmitter } from 'node:events';
 import { Client } from '../../../../client/etcd/client.ts';
 import { Renderer, type ResourceStatus } from '../../../../confd/render/renderer.ts';
 import type { Prng } from '../../../../core/util/prng.ts';
-import { POOLED_OPERATIONS } from '../../../../lib/host/file-calls.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
+import { POOLED_OPERATIONS } from '../../../../lib/files/file-operations.ts';
 import type { PublishedTemplate } from '../../../../model/renderer-report.ts';
 import type { Journal } from '../journal.ts';
 import {

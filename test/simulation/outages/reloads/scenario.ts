@@ -1,6 +1,6 @@
 /** A single run: starts the renderers, mixes changes with faults, waits, and then corrects everything. */
 import type { Prng } from '../../../../core/util/prng.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import type { Journal } from '../journal.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { Store } from '../system/store.ts';

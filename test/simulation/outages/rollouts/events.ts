@@ -2,7 +2,7 @@
 import { rpcs } from '../../../../core/rpc/table.ts';
 import type { Prng } from '../../../../core/util/prng.ts';
 import { AlarmAction, AlarmType } from '../../../../core/wire/messages.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import type { Journal } from '../journal.ts';
 import { partition } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';

@@ -2,7 +2,7 @@
 import { Client } from '../../../../client/etcd/client.ts';
 import { CommandConfig } from '../../../../exec/config/command-config.ts';
 import { PacedUpdater } from '../../../../exec/config/paced-updater.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { ENDPOINTS } from '../system/store.ts';
 import { GROUP, Instance, PREFIX } from './instance.ts';

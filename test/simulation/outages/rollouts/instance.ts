@@ -1,5 +1,5 @@
 /** A host with a simulated application, and a service manager that restarts the wrapper or renderer around it. */
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import type { RolloutPolicy } from '../../../../model/rollouts/policy.ts';
 import type { Journal } from '../journal.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';

@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { Client } from '../../../../client/etcd/client.ts';
 import { Renderer } from '../../../../confd/render/renderer.ts';
-import { POOLED_OPERATIONS } from '../../../../lib/host/file-calls.ts';
+import { POOLED_OPERATIONS } from '../../../../lib/files/file-operations.ts';
 import { DESCRIPTOR_OPERATIONS, readText, SIMULATED_DIRECTORY, writeText } from '../platform/files.ts';
 import { currentProcess } from '../platform/scheduler.ts';
 import { SimulatedProgram } from '../reloads/program.ts';

@@ -2,7 +2,7 @@
  * A single run: starts a group, interleaves changes and faults, ends the faults, and waits for the group to converge.
  */
 import type { Prng } from '../../../../core/util/prng.ts';
-import { sleep } from '../../../../lib/host/wait.ts';
+import { sleep } from '../../../../lib/async/wait.ts';
 import { DEFAULT_POLICY, parseParallelism, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
 import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
 import { check } from '../../cluster/violation.ts';

@@ -1,7 +1,7 @@
 /** A simulated host that runs instances and the real agent. */
 import { NodeReporter } from '../../../../client/presence/node-reporter.ts';
 import { buildCheck } from '../../../../health-checks/definition.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 import { type StopPolicy, startAgent } from '../../../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../../../registrator/agent/overrides.ts';
 import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';

@@ -1,7 +1,7 @@
 /** A simulated Kubernetes cluster: pods, an API server that reports their readiness, and two real agent replicas. */
 import type { Freshness } from '../../../../client/mirror/freshness.ts';
 import { NodeReporter } from '../../../../client/presence/node-reporter.ts';
-import type { Logger } from '../../../../lib/host/log.ts';
+import type { Logger } from '../../../../lib/log/log.ts';
 import { formatKubernetesWriter } from '../../../../model/fleet/kubernetes-record.ts';
 import { AGENT_DEFAULTS, type AgentDeps, startAgent } from '../../../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../../../registrator/agent/overrides.ts';

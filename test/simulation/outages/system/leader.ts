@@ -4,7 +4,7 @@
  */
 import { put } from '../../../../client/kv/txn.ts';
 import { RosterError } from '../../../../core/errors.ts';
-import { sleep, waitForAbort } from '../../../../lib/host/wait.ts';
+import { sleep, waitForAbort } from '../../../../lib/async/wait.ts';
 import { listen } from '../platform/network.ts';
 import { Process } from '../platform/scheduler.ts';
 import { connect } from './users.ts';

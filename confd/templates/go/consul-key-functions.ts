@@ -1,0 +1,130 @@
+/** consul-template's key-value functions. Consul keys have no leading slash. */
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { GoCallError } from '../../../lib/go-template/errors.ts';
+import type { GoFunction, RenderContext } from '../../../lib/go-template/function.ts';
+import { GoList, GoMap, GoStruct, type GoValue } from '../../../lib/go-template/values.ts';
+import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
+import { missingKeyError, readValue } from './store-functions.ts';
+
+/** Returns '' for the root, or `/a/b`. */
+function toPath(key: GoValue, context: RenderContext): ByteString {
+  const [, name, suffix] = /^(.*)@([\w-]+)$/s.exec(key as ByteString) ?? [];
+  const path = suffix !== undefined && isLocalDatacenter(suffix, context) ? name : key;
+  return `/${path as ByteString}`.replace(/^\/+/, '/').replace(/\/+$/, '');
+}
+
+/** Any other suffix is part of the key, because Roster's keys may contain `@`. */
+function isLocalDatacenter(name: string, { services }: RenderContext): boolean {
+  try {
+    services?.catalog.assertDatacenter(name);
+    return services !== undefined;
+  } catch (error) {
+    if (error instanceof GoCallError) return false;
+    throw error;
+  }
+}
+
+const createConsulKeyPair = (path: GoValue, key: ByteString, value: GoValue): GoStruct =>
+  new GoStruct('*dependency.KeyPair', new Map(Object.entries({ Path: path, Key: key, Value: value })));
+
+function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext): GoList {
+  const root = toPath(prefix, context);
+  const found: [ByteString, ByteString][] = [];
+  const directories = prefix === '' ? [] : [root];
+  for (const directory of directories) {
+    const names = context.keys.list(byteStringToText(directory), false);
+    context.budget.spend(names.length + 1);
+    for (const name of names) {
+      const path = `${directory}/${textToByteString(name)}`;
+      const value = readValue(path, context);
+      if (value !== undefined) found.push([path, value]);
+      if (isRecursive) directories.push(path);
+    }
+  }
+  found.sort(([a], [b]) => (a < b ? -1 : 1));
+  return new GoList(
+    '[]interface {}',
+    found.map(([path, value]) => createConsulKeyPair(path.slice(1), path.slice(root.length + 1), value)),
+  );
+}
+
+/**
+ * Where consul-template would block until keys exist, this fails the render instead, which also leaves the file
+ * unchanged.
+ */
+function defineList(isRecursive: boolean, mayBeEmpty: boolean): GoFunction {
+  return {
+    parameters: ['string'],
+    run: ([prefix], context) => {
+      const pairs = readPairs(prefix, isRecursive, context);
+      if (pairs.length === 0 && !mayBeEmpty)
+        throw new GoCallError(`no keys under ${byteStringToText(toPath(prefix, context))}/`);
+      return pairs;
+    },
+  };
+}
+
+/** Returns each key-value pair's key segments and fields. */
+function splitPairs(pairs: GoValue, { budget }: RenderContext): [ByteString[], GoStruct['fields']][] {
+  const items = pairs instanceof GoList ? pairs.toArray() : [pairs];
+  budget.spend(items.length);
+  return items.map((pair) => {
+    if (!(pair instanceof GoStruct && pair.type === '*dependency.KeyPair')) {
+      throw new GoCallError('expected the result of ls or tree');
+    }
+    return [(pair.fields.get('Key') as ByteString).split('/'), pair.fields];
+  });
+}
+
+/** Returns the child map with the given name, creating it if necessary. */
+function getOrCreateChild(parent: Map<ByteString, GoValue>, name: ByteString): Map<ByteString, GoValue> {
+  const child = parent.get(name) ?? new GoMap(new Map());
+  if (!(child instanceof GoMap)) throw new GoCallError('a key has both a value and keys under it');
+  parent.set(name, child);
+  return child.entries as Map<ByteString, GoValue>;
+}
+
+function explode([pairs]: readonly GoValue[], context: RenderContext): GoMap {
+  const root = new Map<ByteString, GoValue>();
+  for (const [segments, fields] of splitPairs(pairs, context)) {
+    const name = segments.pop() ?? '';
+    segments.reduce(getOrCreateChild, root).set(name, fields.get('Value'));
+  }
+  return new GoMap(root);
+}
+
+function byKey([pairs]: readonly GoValue[], context: RenderContext): GoMap {
+  const root = new Map<ByteString, GoValue>();
+  for (const [[top = '', ...rest], fields] of splitPairs(pairs, context)) {
+    const key = rest.join('/');
+    if (key !== '')
+      getOrCreateChild(root, top).set(key, createConsulKeyPair(fields.get('Path'), key, fields.get('Value')));
+  }
+  return new GoMap(root);
+}
+
+export const consulLs = defineList(false, true);
+
+export const consulKeyFunctions: Readonly<Record<string, GoFunction>> = {
+  key: {
+    parameters: ['string'],
+    run: ([key], context) => {
+      const value = key === '' ? '' : readValue(toPath(key, context), context);
+      if (value === undefined) throw missingKeyError(toPath(key, context));
+      return value;
+    },
+  },
+  keyOrDefault: {
+    parameters: ['string', 'string'],
+    run: ([key, fallback], context) => readValue(toPath(key, context), context) || fallback,
+  },
+  keyExists: {
+    parameters: ['string'],
+    run: ([key], context) => readValue(toPath(key, context), context) !== undefined,
+  },
+  tree: defineList(true, true),
+  safeLs: defineList(false, false),
+  safeTree: defineList(true, false),
+  explode: { parameters: ['any'], run: explode },
+  byKey: { parameters: ['any'], run: byKey },
+};

@@ -1,0 +1,35 @@
+/**
+ * The `include` function from confd's maintained fork, which renders another file from the templates directory.
+ * Rendering is synchronous, so files are read in advance and their names must be string literals.
+ */
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { GoCallError } from '../../../lib/go-template/errors.ts';
+import type { GoFunction } from '../../../lib/go-template/function.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+
+/** Maximum depth of nested includes. */
+export const INCLUDE_DEPTH_MAX = 10;
+
+const ACTION_PATTERN = /\{\{[\s\S]*?\}\}/g;
+const INCLUDE_CALL_PATTERN = /\binclude\s+(?:"([^"\\\n]*)"|`([^`]*)`)/g;
+
+/** Returns the names of the files that a template includes. Searches the text, whose language is not known yet. */
+export function findIncludedFiles(text: string): string[] {
+  if (!text.includes('include')) return [];
+  return [...text.matchAll(ACTION_PATTERN)].flatMap(([action]) =>
+    [...action.matchAll(INCLUDE_CALL_PATTERN)].map(([, quoted, raw]) => quoted ?? raw!),
+  );
+}
+
+export const include: GoFunction = {
+  parameters: ['string'],
+  variadic: 'any',
+  run: ([name, dot], context) => {
+    const file = byteStringToText(name as ByteString);
+    const output = context.include?.(file, dot);
+    if (output !== undefined) return output;
+    throw new GoCallError(
+      `file ${JSON.stringify(file)} not found in the templates directory; the name must be a string literal`,
+    );
+  },
+};
