@@ -1,27 +1,30 @@
+/** Entry point of `roster`. Dispatches commands, and turns their results and errors into exit codes. */
+
 import { takeEnvironment } from '../client/flags/token-variable.ts';
-import { GrpcStatus, RosterError } from '../core/errors.ts';
+import { RosterError } from '../core/errors.ts';
 import { utf8ToText } from '../core/util/bytes.ts';
 import { findSimilarNames } from '../core/util/similar-names.ts';
 import { UsageError } from '../core/util/usage-error.ts';
-import { waitForAbort } from '../lib/async/wait.ts';
 import { REPLACEMENT_CHARACTER, readArgumentBytes } from '../lib/cli/raw-process.ts';
 import { handleOutputErrors } from '../lib/cli/standard-streams.ts';
 import { checkForComment } from '../lib/flags/environment.ts';
 import { requireSupportedPlatform } from '../lib/host/platform.ts';
 import { listInheritedDescriptors } from '../lib/process/descriptors.ts';
-/**
- * Entry point of `roster`. Dispatches commands and handles process-level concerns: signals, exit codes and fatal
- * errors.
- */
-import { listStopSignals, onStopRequest, signalToExitCode } from '../lib/process/stop-requests.ts';
 import type { AgentCliContext } from '../registrator/cli/context.ts';
-import { AuditLog } from '../server/config/audit-log.ts';
-import { createLogger, type Logger } from '../server/config/log.ts';
-import { readServeConfiguration, type ServeConfiguration } from '../server/config/serve-flags.ts';
+import { createLogger } from '../server/config/log.ts';
 import { formatServeHelp } from '../server/config/serve-help.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION } from '../server/config/version.ts';
 import { DEV_HELP, ROSTER_HELP } from './help.ts';
-import { ServiceManager } from './service-manager/service-manager.ts';
+import {
+  connectServiceManager,
+  createStopSignal,
+  exitOnSignals,
+  onHangup,
+  STOP_SIGNALS,
+  setUpService,
+  stopWhenOutputCloses,
+} from './lifecycle.ts';
+import { runMember } from './run-member.ts';
 
 const EXIT_FAILURE = 1;
 const EXIT_USAGE = 2;
@@ -137,94 +140,10 @@ function printOutput(text: string): number {
   return 0;
 }
 
-/** For a service, SIGHUP means reload the configuration. In a terminal, it means that the terminal has closed. */
-function onHangup(manager: ServiceManager, reload: () => Promise<void> | void): void {
-  if (!process.stderr.isTTY) process.on('SIGHUP', () => void manager.reload(reload));
-}
-
-const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
-
-function connectServiceManager(): Promise<ServiceManager> {
-  return ServiceManager.connect(process.env, (message) => void process.stderr.write(`roster: ${message}\n`));
-}
-
-/** Sets up a long-running command, which notifies the service manager when it is ready and when it is stopping. */
-async function setUpService(): Promise<{ signal: AbortSignal; manager: ServiceManager; onReady: () => void }> {
-  const signal = createStopSignal();
-  const manager = await connectServiceManager();
-  signal.addEventListener('abort', () => manager.notifyStopping(), { once: true });
-  return { signal, manager, onReady: () => manager.notifyReady() };
-}
-
-/**
- * Exits on SIGTERM or SIGINT until the returned function is called. Without a handler, PID 1 in a container ignores
- * these signals.
- */
-function exitOnSignals(): () => void {
-  const end = (name: NodeJS.Signals) => process.exit(signalToExitCode(name));
-  for (const name of STOP_SIGNALS) process.on(name, end);
-  return () => {
-    for (const name of STOP_SIGNALS) process.off(name, end);
-  };
-}
-
-const stopController = new AbortController();
-
-/** For a command that would otherwise run forever after its reader has exited, as in `roster dev | head`. */
-function stopWhenOutputCloses(): void {
-  process.stdout.once('error', () => stopController.abort());
-}
-
-/** Returns a signal that is aborted by the first stop request. A second request exits the process immediately. */
-function createStopSignal(names = listStopSignals()): AbortSignal {
-  const stop = (count: number, name: NodeJS.Signals) => {
-    if (count > 1) process.exit(signalToExitCode(name));
-    stopController.abort();
-  };
-  onStopRequest(stop, { names });
-  return stopController.signal;
-}
-
 async function serve(args: string[]): Promise<number> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return printOutput(formatServeHelp());
   if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
-  const { signal, manager } = await setUpService();
-  const configuration = readServeConfiguration(args, process.env);
-  const { flags, access } = configuration;
-  const log = createLogger({ level: flags['log-level'], format: flags['log-format'], outputs: flags['log-outputs'] });
-  logConfigWarnings(configuration, log);
-  const audit = flags['audit-log'] === '' ? undefined : await AuditLog.open(flags['audit-log'], log);
-  if (audit !== undefined) onHangup(manager, () => audit.reopen());
-  const { startServer } = await import('../server/programs/serve/serve.ts');
-  const { tuneV8 } = await import('./v8-settings.ts');
-  const options = {
-    access,
-    expectsRetention: !configuration.origins.has('auto-compaction-retention'),
-    ...(audit === undefined ? {} : { audit }),
-    onProgress: (status: string) => manager.notifyProgress(status),
-    onStatus: (status: string) => manager.status(status),
-  };
-  const server = await startServer(flags, log, signal, options).catch((error: unknown) => {
-    // The server was stopped while waiting for other members.
-    if (signal.aborted && error instanceof RosterError && error.status === GrpcStatus.CANCELLED) return undefined;
-    throw error;
-  });
-  if (server === undefined) return 0;
-  tuneV8();
-  void server.joined.then(() => manager.notifyReady(() => server.isAlive()));
-  const reason = await Promise.race([server.ended, waitForAbort(signal).then(() => 'stopped' as const)]);
-  manager.notifyStopping();
-  if (reason === 'stopped') log.info('stopping; waiting for in-flight requests');
-  await server.stop();
-  await audit?.close();
-  return reason === 'stopped' || reason === 'removed' ? 0 : EXIT_FAILURE;
-}
-
-/** Logs the settings that may not have the effect that the operator expects. */
-function logConfigWarnings({ ignored, older, warnings }: ServeConfiguration, log: Logger): void {
-  for (const warning of warnings) log.warn(warning);
-  if (older.length > 0) log.warn({ flags: older }, 'some flags have been renamed');
-  if (ignored.length > 0) log.warn({ flags: ignored }, 'ignoring flags that have no effect in Roster');
+  return (await runMember(args)) ? 0 : EXIT_FAILURE;
 }
 
 async function dev(args: string[]): Promise<number> {

@@ -2,58 +2,24 @@
  * Certificate, password and token files for long-running clients. The files are reread for each connection or login, so
  * rotating them requires no restart.
  */
-import { statSync } from 'node:fs';
-import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { readSmallFileSync } from '../../lib/files/read-file.ts';
-import { toErrorMessage } from '../../lib/log/log.ts';
-import { checkPem, type Pem } from '../../lib/tls/pem.ts';
+import {
+  createFileReader,
+  type ReloadOptions,
+  unusableFileError,
+  withFallback,
+} from '../../lib/files/reloading-reader.ts';
+import type { Pem } from '../../lib/tls/pem.ts';
+import { PEM_FIELDS, PEM_LABELS, readPemFiles, type TlsFileOptions, type TlsPaths } from '../../lib/tls/pem-files.ts';
 import { type JoinToken, parseJoinToken } from './join-token.ts';
 import { looksLikeToken, parseApiToken } from './token-secret.ts';
 
-const PEM_FIELDS = ['ca', 'cert', 'key'] as const;
-/** The CA certificates, the client certificate, or its private key. */
-type PemField = (typeof PEM_FIELDS)[number];
-
-/** The paths of the PEM files to read. Missing and empty paths are skipped. */
-export type TlsPaths = { readonly [Field in PemField]?: string | undefined };
-
-/** Options for credentials that are reread from files. */
-export interface ReloadOptions {
-  /**
-   * Called once per problem when the files have become unusable, for example halfway through a renewal. The previous
-   * contents stay in use. Default: a process warning.
-   */
-  onProblem?: ((message: string) => void) | undefined;
-}
-
-export interface TlsFileOptions extends ReloadOptions {
-  /** How error messages refer to each file, for example by its flag. */
-  labels?: Readonly<Record<PemField, string>>;
-  /** Throws if renewed files must not be used. */
-  check?: (pem: Pem) => void;
-}
-
-const LABELS = { ca: 'the CA certificate', cert: 'the client certificate', key: 'the private key' };
-
 /** Reads the files now and for each new connection. Empty paths are skipped. Throws if a file is unreadable now. */
-export function readTlsFiles(paths: TlsPaths, { labels = LABELS, check, onProblem }: TlsFileOptions = {}): Pem {
-  const files = PEM_FIELDS.flatMap((field) => {
-    const path = paths[field];
-    return path ? [{ field, read: createFileReader(path, labels[field]) }] : [];
-  });
-  if (files.length === 0) return {};
-  const read = (): Pem => Object.fromEntries(files.map((file) => [file.field, file.read()]));
-  const first = read();
-  const readRenewed = (previous: Pem): Pem => {
-    const pem = read();
-    if (isDeepStrictEqual(pem, previous)) return previous;
-    checkPem(pem);
-    check?.(pem);
-    return pem;
-  };
-  return { ...first, reload: withFallback(first, readRenewed, 'TLS files', onProblem) };
+export function readTlsFiles(paths: TlsPaths, options: TlsFileOptions = {}): Pem {
+  const { labels = PEM_LABELS } = options;
+  for (const field of PEM_FIELDS) if (paths[field]) assertIsPath(paths[field], labels[field]);
+  return readPemFiles(paths, options);
 }
 
 /** Returns a function that reads the password, without its final line break. Throws if the file is unusable now. */
@@ -82,6 +48,7 @@ export function readJoinFile(path: string, { onProblem }: ReloadOptions = {}): (
 }
 
 function createTextReader<T>(path: string, label: string, parse: (text: string) => T): () => T {
+  assertIsPath(path, label);
   const readBytes = createFileReader(path, label);
   return () => {
     const bytes = readBytes();
@@ -93,43 +60,9 @@ function createTextReader<T>(path: string, label: string, parse: (text: string) 
   };
 }
 
-/** Caches the contents of a pipe, as in `--key <(command)`, because a pipe can be read only once. */
-function createFileReader(path: string, label: string): () => Buffer {
-  // If PEM data or a token is passed as the path, the read error would leak it.
+/** If PEM data or a token is passed as the path, the read error would leak it. */
+function assertIsPath(path: unknown, label: string): void {
   if (typeof path !== 'string' || path.includes('-----BEGIN') || looksLikeToken(path)) {
     throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected a file path for ${label}`);
   }
-  let piped: Buffer | undefined;
-  return () => {
-    try {
-      if (piped === undefined && !statSync(path).isFile()) piped = readSmallFileSync(path);
-      return piped ?? readSmallFileSync(path);
-    } catch (error) {
-      throw unusableFileError(`cannot read ${label}`, error);
-    }
-  };
 }
-
-function withFallback<T>(
-  first: T,
-  read: (previous: T) => T,
-  label: string,
-  onProblem: ReloadOptions['onProblem'] = (message) => process.emitWarning(message, 'RosterWarning'),
-): () => T {
-  let current = first;
-  let reported = '';
-  return () => {
-    try {
-      current = read(current);
-      reported = '';
-    } catch (error) {
-      const reason = toErrorMessage(error);
-      if (reason !== reported) onProblem(`still using the previous ${label}: ${reason}`);
-      reported = reason;
-    }
-    return current;
-  };
-}
-
-const unusableFileError = (text: string, cause: unknown): Error =>
-  otherError(GrpcStatus.FAILED_PRECONDITION, `${text}: ${toErrorMessage(cause)}`, { cause });

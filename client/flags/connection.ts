@@ -1,15 +1,11 @@
 /** Cluster connection settings, using etcdctl's flag names and environment variables. */
 import { UsageError } from '../../core/util/usage-error.ts';
+import type { ReloadOptions } from '../../lib/files/reloading-reader.ts';
 import { parseBooleanVariable } from '../../lib/flags/boolean.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import type { Pem } from '../../lib/tls/pem.ts';
-import {
-  type ReloadOptions,
-  readPasswordFile,
-  readTlsFiles,
-  readTokenFile,
-  type TlsFileOptions,
-} from '../credentials/credential-files.ts';
+import type { TlsFileOptions } from '../../lib/tls/pem-files.ts';
+import { readPasswordFile, readTlsFiles, readTokenFile } from '../credentials/credential-files.ts';
 import { parseApiToken } from '../credentials/token-secret.ts';
 import { TOKEN_VARIABLE } from './token-variable.ts';
 

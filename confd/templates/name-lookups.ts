@@ -4,7 +4,7 @@
  */
 import { lookup, Resolver } from 'node:dns/promises';
 import { withTimeout } from '../../lib/async/wait.ts';
-import type { NameLookups, ServiceRecord } from '../../lib/go-template/function.ts';
+import type { NameLookups, ServiceRecord } from './go/render-context.ts';
 
 /** Timeout for a single lookup. */
 export const LOOKUP_TIMEOUT_MS = 5_000;

@@ -1,5 +1,5 @@
-import type { NameLookups } from '../../lib/go-template/function.ts';
 import type { KeyPair } from '../keys/reader.ts';
+import type { NameLookups } from './go/render-context.ts';
 import type { TemplateData } from './go/template-data.ts';
 import type { RouteSource } from './sources/routes.ts';
 import type { ServiceSource } from './sources/services.ts';

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { ITEMS_MAX } from '../../lib/go-template/budget.ts';
 import { byteStringToText, bytesToText, textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
 import { parseGoBoolean } from '../../lib/text/go-boolean.ts';
-import { basePath, compareText, dirPath, extractServiceName } from '../../lib/text/go-path.ts';
+import { basePath, compareText, dirPath } from '../../lib/text/go-path.ts';
 import { toLower, toUpper } from '../../lib/text/runes.ts';
 import { getRenderBudget } from './render-budget.ts';
 
@@ -279,3 +279,12 @@ export const textArity: Readonly<Record<string, readonly [number, number]>> = {
   and: [1, Number.POSITIVE_INFINITY],
   or: [1, Number.POSITIVE_INFINITY],
 };
+
+/**
+ * Returns the service name in a path `<prefix>/<name>/<id>`, which is the second-to-last element
+ * (`/services/web/host:1` gives `web`), or '' if there is none.
+ */
+function extractServiceName(path: string): string {
+  const parts = path.split('/').filter((part) => part !== '');
+  return parts.length < 2 ? '' : parts[parts.length - 2]!;
+}

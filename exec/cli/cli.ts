@@ -12,14 +12,6 @@ import {
 } from '../../client/flags/store-flags.ts';
 import { takeEnvironment } from '../../client/flags/token-variable.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import {
-  addLogFlags,
-  type CliContext,
-  createCliLogger,
-  type LogFlags,
-  redirectCommandOutput,
-  reportUsageError,
-} from '../../lib/cli/context.ts';
 import { createIntegerRangeParser } from '../../lib/cli/values.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { watchLocalHealth } from '../health.ts';
@@ -33,6 +25,14 @@ import {
   signalScopeOption,
   stopSignalOption,
 } from './config-flags.ts';
+import {
+  addLogFlags,
+  type CliContext,
+  createCliLogger,
+  type LogFlags,
+  redirectCommandOutput,
+  reportUsageError,
+} from './context.ts';
 
 const HELP = `
 Forwards signals to the command and exits with its status, or with 125 if the

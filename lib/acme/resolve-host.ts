@@ -1,4 +1,4 @@
-/** Resolves names that anyone who can register a route may choose, without tying up the thread pool. */
+/** Resolves untrusted names, without tying up the thread pool. */
 import { lookup, Resolver } from 'node:dns/promises';
 import { withTimeout } from '../async/wait.ts';
 

@@ -6,8 +6,8 @@ import { createHash } from 'node:crypto';
 import { accessSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { readTlsFiles } from '../../client/credentials/credential-files.ts';
 import type { Pem } from '../tls/pem.ts';
+import { readPemFiles } from '../tls/pem-files.ts';
 import { EngineError, parseEngineAddress } from './engine.ts';
 
 const DEFAULT_SOCKET_PATHS = ['/var/run/docker.sock', '/tmp/docker.sock', '/run/podman/podman.sock'];
@@ -91,7 +91,7 @@ function readContextTls(configDirectory: string, id: string): Pem | undefined {
 function readTls(directory: string): Pem {
   try {
     const [ca, cert, key] = ['ca', 'cert', 'key'].map((name) => join(directory, `${name}.pem`));
-    return readTlsFiles({ ca, cert, key });
+    return readPemFiles({ ca, cert, key });
   } catch (error) {
     throw new EngineError(
       `cannot read a certificate for the Docker engine: ${((error as Error).cause as Error).message}; set DOCKER_CERT_PATH to the directory that contains ca.pem, cert.pem and key.pem, or unset DOCKER_TLS_VERIFY`,

@@ -6,20 +6,12 @@ import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { Budget } from './budget.ts';
 import { builtins } from './builtins.ts';
 import { Executor } from './executor.ts';
-import type { GoFunction, KeySource, NameLookups } from './function.ts';
+import type { GoFunction } from './function.ts';
 import { parseJson } from './json.ts';
 import { parseTemplates } from './parser.ts';
 import { textFunctions } from './text-functions.ts';
 
 const functions: ReadonlyMap<string, GoFunction> = new Map(Object.entries({ ...builtins, ...textFunctions }));
-const emptyKeySource: KeySource = {
-  visitedCount: 0,
-  value: () => undefined,
-  glob: () => [],
-  list: () => [],
-  listDirectories: () => [],
-};
-const emptyNameLookups: NameLookups = { addresses: () => [], services: () => [] };
 
 /**
  * Returns a function that renders `text` with the given data. A missing field prints `<no value>`. Both compiling and
@@ -31,10 +23,7 @@ export function compileDataTemplate(name: string, text: string): (data: object) 
   const templates = parseTemplates(source, { file: name, name: 'text', describeMissingFunction: missingFunction });
   return (data) => {
     const budget = new Budget();
-    const executor = new Executor(
-      { file: name, name: 'text', source, templates, functions },
-      { keys: emptyKeySource, names: emptyNameLookups, budget, now: new Date() },
-    );
+    const executor = new Executor({ file: name, name: 'text', source, templates, functions }, { budget });
     return byteStringToUtf8(executor.run(parseJson(utf8ToByteString(JSON.stringify(data)), 'object', budget)));
   };
 }

@@ -3,7 +3,7 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { coerceArgument, coerceNil, evaluateNumberLiteral } from './arguments.ts';
 import { excerpt, GoCallError } from './errors.ts';
 import { findMethod, getField } from './fields.ts';
-import type { GoFunction, Parameter, RenderContext } from './function.ts';
+import type { ExecutionContext, GoFunction, Parameter } from './function.ts';
 import { type Command, formatNode, type Operand, type Pipeline, type Statement } from './nodes.ts';
 import { type GoValue, isTrue } from './values.ts';
 
@@ -28,14 +28,14 @@ export interface Variable {
   value: GoValue;
 }
 
-export class Evaluator {
+export class Evaluator<Context extends ExecutionContext> {
   /** Variables in scope, innermost last. */
   variables: Variable[] = [];
   node: Operand | Command | Statement | undefined;
-  readonly #functions: ReadonlyMap<string, GoFunction>;
-  readonly #context: RenderContext;
+  readonly #functions: ReadonlyMap<string, GoFunction<Context>>;
+  readonly #context: Context;
 
-  constructor(functions: ReadonlyMap<string, GoFunction>, context: RenderContext) {
+  constructor(functions: ReadonlyMap<string, GoFunction<Context>>, context: Context) {
     this.#functions = functions;
     this.#context = context;
   }
@@ -164,7 +164,7 @@ export class Evaluator {
    * Evaluates `and` and `or` with short-circuiting. Returns the first argument that determines the result, or else the
    * last argument.
    */
-  #evalLogical(callee: GoFunction, call: Call): GoValue {
+  #evalLogical(callee: GoFunction<Context>, call: Call): GoValue {
     this.#checkArgumentCount(callee, call);
     let value: GoValue;
     for (const arg of call.args) {
@@ -174,7 +174,7 @@ export class Evaluator {
     return call.piped === NO_PIPED_INPUT ? value : call.piped;
   }
 
-  #checkArgumentCount({ parameters, variadic }: GoFunction, { name, args, piped }: Call): void {
+  #checkArgumentCount({ parameters, variadic }: GoFunction<Context>, { name, args, piped }: Call): void {
     const count = args.length + (piped === NO_PIPED_INPUT ? 0 : 1);
     const required = parameters.length;
     if (variadic === undefined ? count === required : count >= required) return;
@@ -183,7 +183,7 @@ export class Evaluator {
   }
 
   /** Evaluates the arguments and checks them against the parameter types. */
-  #evalArguments(callee: GoFunction, call: Call): GoValue[] {
+  #evalArguments(callee: GoFunction<Context>, call: Call): GoValue[] {
     this.#checkArgumentCount(callee, call);
     const typeAt = (index: number): Parameter => callee.parameters[index] ?? callee.variadic!;
     const values = call.args.map((arg, index) => this.#evalArgument(arg, typeAt(index), call.dot));

@@ -5,7 +5,7 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import { computePosition, excerpt, GoCallError, GoTemplateError } from './errors.ts';
 import { Evaluator } from './evaluator.ts';
-import type { GoFunction, RenderContext } from './function.ts';
+import type { ExecutionContext, GoFunction } from './function.ts';
 import { formatNode, type Statement } from './nodes.ts';
 import { Output } from './output.ts';
 import type { ParsedTemplates } from './parser.ts';
@@ -19,13 +19,13 @@ export const TEMPLATE_DEPTH_MAX = 500;
 type ControlFlow = 'next' | 'break' | 'continue';
 type Block = Statement & { kind: 'if' | 'with' | 'range' };
 
-export interface ExecutableTemplate {
+export interface ExecutableTemplate<Context extends ExecutionContext> {
   /** The filename to use in error messages. */
   readonly file: string;
   readonly name: ByteString;
   readonly source: ByteString;
   readonly templates: ParsedTemplates;
-  readonly functions: ReadonlyMap<string, GoFunction>;
+  readonly functions: ReadonlyMap<string, GoFunction<Context>>;
 }
 
 /** The iterations of a `range`. Indexes are created on demand, because few loops use them. */
@@ -55,20 +55,20 @@ function dereference(value: GoValue): GoValue {
   return new GoStruct(value.type.slice(1), value.fields, value.text);
 }
 
-export class Executor {
-  readonly #template: ExecutableTemplate;
-  readonly #context: RenderContext;
-  readonly #evaluator: Evaluator;
+export class Executor<Context extends ExecutionContext> {
+  readonly #template: ExecutableTemplate<Context>;
+  readonly #context: Context;
+  readonly #evaluator: Evaluator<Context>;
   #output = new Output();
   #depth = 0;
   /** Name of the currently executing template. */
   #name: ByteString;
 
-  constructor(template: ExecutableTemplate, context: RenderContext) {
+  constructor(template: ExecutableTemplate<Context>, context: Context) {
     this.#template = template;
     this.#context = context;
     const executeTemplate = (name: ByteString, dot: GoValue): ByteString => this.#capture(name, dot);
-    this.#evaluator = new Evaluator(template.functions, { ...context, executeTemplate });
+    this.#evaluator = new Evaluator<Context>(template.functions, { ...context, executeTemplate });
     this.#name = template.name;
   }
 

@@ -1,4 +1,4 @@
-/** consul-template's `scratch`, which stores values for the duration of a render. */
+/** The `scratch` function, which stores values for the duration of a render. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
 import { GoCallError } from './errors.ts';

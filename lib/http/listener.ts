@@ -1,4 +1,4 @@
-/** The HTTP listener for the agent and the renderer, on a TCP port or a Unix socket. */
+/** An HTTP listener on a TCP port or a Unix socket. */
 import { lstatSync, rmSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
 import { createServer, type RequestListener, type Server } from 'node:http';

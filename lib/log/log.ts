@@ -1,4 +1,4 @@
-/** The part of pino's interface that the renderer uses. */
+/** The part of pino's interface that callers use. */
 export interface Logger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;

@@ -24,15 +24,6 @@ export function dirPath(path: string): string {
   return cleanPath(path.slice(0, path.lastIndexOf('/') + 1));
 }
 
-/**
- * Returns the service name in a path `<prefix>/<name>/<id>`, which is the second-to-last element
- * (`/services/web/host:1` gives `web`), or '' if there is none.
- */
-export function extractServiceName(path: string): string {
-  const parts = path.split('/').filter((part) => part !== '');
-  return parts.length < 2 ? '' : parts[parts.length - 2]!;
-}
-
 /** Ranks a UTF-16 unit: surrogates (code points above U+FFFF) sort after all other units, as they do in UTF-8. */
 function rankCodeUnit(unit: number): number {
   if (unit < 0xd800) return unit;

@@ -8,7 +8,7 @@ import { addFallbackFlags, addStoreFlags } from '../../client/flags/store-flags.
 import { takeEnvironment } from '../../client/flags/token-variable.ts';
 import { findSimilarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { redirectCommandOutput, reportUsageError } from '../../lib/cli/context.ts';
+import { redirectCommandOutput, reportUsageError } from '../../exec/cli/context.ts';
 import type { AgentCliContext } from './context.ts';
 import { parseRegistryUri, translateLegacyFlags } from './flags/registry-uri.ts';
 import { addServiceFlags } from './flags/service-flags.ts';

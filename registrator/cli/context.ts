@@ -1,4 +1,4 @@
-import type { CliContext } from '../../lib/cli/context.ts';
+import type { CliContext } from '../../exec/cli/context.ts';
 import type { ServiceChange } from '../service/service.ts';
 
 export interface AgentCliContext extends CliContext {

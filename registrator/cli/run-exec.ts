@@ -19,7 +19,7 @@ import {
   signalScopeOption,
   stopSignalOption,
 } from '../../exec/cli/config-flags.ts';
-import { createCliLogger } from '../../lib/cli/context.ts';
+import { createCliLogger } from '../../exec/cli/context.ts';
 import {
   collectAttribute,
   createIntegerRangeParser,

@@ -5,7 +5,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
-import type { CliContext } from '../../lib/cli/context.ts';
+import type { CliContext } from '../../exec/cli/context.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
 import { formatRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';

@@ -32,6 +32,14 @@ function parseImports(text: string): string[] {
   return [...text.matchAll(/(?:\bfrom\s+|\bimport\s*\(\s*|^import\s+)'([^']+)'/gm)].map((match) => match[1]!);
 }
 
+/** Returns a file without its comments and the contents of its strings. */
+function readCode(file: string): string {
+  return readFileSync(join(root, file), 'utf8')
+    .replace(/\/\*[\s\S]*?\*\//g, '')
+    .replace(/\/\/.*$/gm, '')
+    .replace(/'(?:[^'\\\n]|\\.)*'/g, "''");
+}
+
 function isWithin(path: string, parent: string): boolean {
   return path === parent || path.startsWith(`${parent}/`);
 }
@@ -75,6 +83,18 @@ const imports = files.flatMap((file) =>
     .filter((name) => name.startsWith('.'))
     .map((name): Edge => [file, join(dirname(file), name)]),
 );
+
+/** Files that only keep a released path working. */
+const FORWARDERS = ['server/main.ts'];
+const ownImports = imports.filter(([file]) => !FORWARDERS.includes(file));
+
+function listReachable(roots: readonly string[]): string[] {
+  const targets = new Map<string, string[]>();
+  for (const [file, target] of ownImports) targets.set(file, [...(targets.get(file) ?? []), target]);
+  const reached = new Set(roots);
+  for (const file of reached) for (const target of targets.get(file) ?? []) reached.add(target);
+  return [...reached];
+}
 
 /** Maps an import to the two siblings where the paths diverge. A directory's own files count as one sibling, `*`. */
 function toSiblingEdge([file, target]: Edge): Edge[] {
@@ -135,7 +155,7 @@ describe('layering', () => {
   });
 
   it('directories have no import cycles at any level', () => {
-    expect(findCycles(imports.flatMap(toSiblingEdge))).toEqual([]);
+    expect(findCycles(ownImports.flatMap(toSiblingEdge))).toEqual([]);
   });
 
   it('detects a cycle between nested directories, and between a directory and its parent', () => {
@@ -147,6 +167,39 @@ describe('layering', () => {
   it('lib/ imports only from lib/ and core/', () => {
     const imported = components.filter((component) => isWithin(component, 'lib')).flatMap(listAllowedComponents);
     expect(imported.filter((component) => !isWithin(component, 'lib') && !isWithin(component, 'core'))).toEqual([]);
+  });
+
+  const PROGRAMS = ['server', 'registrator', 'confd'];
+  it.each(PROGRAMS)('%s/ does not import another program, even indirectly', (program) => {
+    const others = [...PROGRAMS, 'cli', 'ctl'].filter((other) => other !== program);
+    const reached = listReachable(files.filter((file) => isWithin(file, program)));
+    expect(reached.filter((file) => others.some((other) => isWithin(file, other)))).toEqual([]);
+  });
+
+  it.each(FORWARDERS)('%s only forwards, and nothing imports it', (file) => {
+    expect(readCode(file).replace(/^#!.*/, '').trim()).toBe("import '';");
+    expect(imports.filter(([, target]) => target === file)).toEqual([]);
+  });
+
+  it('lib/ knows nothing of services, routes or tokens', () => {
+    const libraryFiles = files.filter((file) => isWithin(file, 'lib'));
+    const declared = libraryFiles.flatMap((file) =>
+      [...readCode(file).matchAll(/^export (?:async )?\w+ (\w+)/gm)].map(([, name]) => `${dirname(file)} ${name}`),
+    );
+    // These use the words in another sense.
+    expect(declared.filter((name) => /service|route|token|secret|consul/i.test(name))).toEqual([
+      'lib/docker SwarmService',
+      'lib/formats Token',
+      'lib/formats/schema SecretMatcher',
+      'lib/go-template TokenKind',
+      'lib/go-template Token',
+      'lib/grpc/http2 TokenBucket',
+      'lib/http createRouter',
+      'lib/process Route',
+      'lib/process routeSignal',
+    ]);
+    const isDomainCode = (file: string) => !/^(?:lib|core)\//.test(file);
+    expect(listReachable(libraryFiles).filter(isDomainCode)).toEqual([]);
   });
 
   it.each(Object.entries(LAYERS))('no layer in %s/ imports a higher layer', (top, layers) => {
@@ -185,10 +238,7 @@ describe('layering', () => {
       for (const name of parseImports(text)) {
         if (!name.startsWith('.')) violations.push(`${file} imports ${name}`);
       }
-      const code = text
-        .replace(/\/\*[\s\S]*?\*\//g, '')
-        .replace(/\/\/.*$/gm, '')
-        .replace(/'(?:[^'\\\n]|\\.)*'/g, "''");
+      const code = readCode(file);
       for (const [pattern, what] of bannedInCore) if (pattern.test(code)) violations.push(`${file} uses ${what}`);
       if (/\bBuffer\b/.test(code) && file !== 'core/util/bytes.ts')
         violations.push(`${file} uses Buffer: only core/util/bytes.ts may`);

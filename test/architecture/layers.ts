@@ -71,7 +71,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'lib/async': [],
   'lib/log': [],
   'lib/net': [],
-  'lib/files': ['lib/async', 'core/util', 'core/errors.ts'],
+  'lib/files': ['lib/log', 'lib/async', 'core/util', 'core/errors.ts'],
   'lib/tls': ['lib/files', 'lib/log', 'core/util', 'core/errors.ts'],
   // Facts about the machine: its identity, clocks and limits.
   'lib/host': ['lib/files', 'core/errors.ts'],
@@ -108,6 +108,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'client/credentials': [...BASIC_LIBRARIES, 'core/util', 'core/errors.ts'],
   'client/options': ['core/util'],
   client: [
+    'client/credentials',
     'client/options',
     'model',
     'lib/flags/duration.ts',
@@ -122,6 +123,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
   // Shared by the agent and `roster exec`.
   'client/flags': [
+    'client/credentials',
     'client/enrollment',
     'client/etcd',
     'client/transport',
@@ -205,6 +207,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
   'server/api/threads': [],
   'server/api/security': [
+    'client/credentials/token-secret.ts',
     'server/storage/disk/marker.ts',
     'server/api/threads',
     'server/config',
@@ -314,6 +317,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core',
   ],
   'cli/init': [
+    'client/credentials',
     'confd/proxies',
     'confd/resources',
     'confd/routes/certificates/settings.ts',
@@ -385,6 +389,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   // Single-file commands that operate on a stopped member's files.
   'server/programs': [
+    'lib/cli',
     ...BASIC_LIBRARIES,
     'server/api/security',
     'server/member/start',
@@ -393,7 +398,13 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'lib/flags',
     'core',
   ],
+  // Forwards the released path of the `roster` command.
+  'server/main.ts': ['cli/main.ts'],
   cli: [
+    'cli/dev',
+    'cli/init',
+    'cli/service-manager',
+    'lib/cli',
     'server/programs',
     'server/config',
     'registrator',
@@ -409,6 +420,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Offline access to snapshot files and data directories: `rosterctl snapshot` runs the same code as `roster
   // snapshot`.
   ctl: [
+    'lib/cli',
     'core/auth/credential-listing.ts',
     'core/auth/credential-rules.ts',
     'core/auth/permit.ts',
@@ -432,6 +444,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
 
   // Container settings use Go templates, as in the original registrator.
   registrator: [
+    'lib/docker',
     'exec',
     'health-checks',
     'lib/cli',
@@ -454,6 +467,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   // Events that the renderer emits while it runs.
   'confd/events.ts': [],
   'confd/keys': [
+    'lib/cli/raw-process.ts',
     'model',
     'client',
     'lib/formats',
@@ -464,6 +478,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
   'confd/routes': [
+    'confd/templates/sources',
     'confd/keys/secret-key-file.ts',
     'client',
     'model',
@@ -476,6 +491,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
   'confd/services': [
+    'confd/templates/sources',
     'confd/routes',
     'confd/keys',
     'model',
@@ -488,7 +504,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', ...BASIC_LIBRARIES, 'core/util'],
-  'confd/reload': ['confd/events.ts', 'model/grouping.ts', ...BASIC_LIBRARIES, 'lib/process'],
+  'confd/reload': ['lib/docker', 'confd/events.ts', 'model/grouping.ts', ...BASIC_LIBRARIES, 'lib/process'],
   'confd/proxies': [
     'confd/reload',
     'confd/templates',
@@ -573,6 +589,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
 
   bench: [
+    'lib/docker',
     'core',
     'client',
     'ctl',

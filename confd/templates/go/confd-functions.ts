@@ -5,15 +5,15 @@
 import { statSync } from 'node:fs';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction, RenderContext, ServiceRecord } from '../../../lib/go-template/function.ts';
 import { parseJson } from '../../../lib/go-template/json.ts';
 import { textFunctions } from '../../../lib/go-template/text-functions.ts';
 import { GoTime } from '../../../lib/go-template/time.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, nilList, wrapInt } from '../../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
+import type { RenderContext, RenderFunction, ServiceRecord } from './render-context.ts';
 import { storeFunctions } from './store-functions.ts';
 
-function defineArithmetic(run: (a: bigint, b: bigint) => bigint): GoFunction {
+function defineArithmetic(run: (a: bigint, b: bigint) => bigint): RenderFunction {
   return { parameters: ['int', 'int'], run: ([a, b]) => wrapInt(run(a as bigint, b as bigint)) };
 }
 
@@ -59,7 +59,7 @@ function fileExists(path: ByteString): boolean {
   }
 }
 
-function defineIpLookup(keep: (address: string) => boolean): GoFunction {
+function defineIpLookup(keep: (address: string) => boolean): RenderFunction {
   return {
     parameters: ['string'],
     run: ([name], { names }) => {
@@ -93,7 +93,7 @@ function lookupSrv(args: readonly GoValue[], { names }: RenderContext): GoList {
   return new GoList('[]*net.SRV', records.map(toSrvStruct));
 }
 
-export const confdFunctions: Readonly<Record<string, GoFunction>> = {
+export const confdFunctions: Readonly<Record<string, RenderFunction>> = {
   ...storeFunctions,
   ...textFunctions,
   json: { parameters: ['string'], run: ([text], { budget }) => parseJson(text as ByteString, 'object', budget) },

@@ -1,12 +1,13 @@
 /** consul-template's helper functions. The value to process comes last, so that it can be piped. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import { defineStringFunction, type GoFunction, type RenderContext } from '../../../lib/go-template/function.ts';
+import { defineStringFunction } from '../../../lib/go-template/function.ts';
 import { GoTime } from '../../../lib/go-template/time.ts';
 import { GoList, GoMap, GoStruct, type GoValue, getTypeName, wrapInt } from '../../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { trimSpace } from '../../../lib/text/runes.ts';
 import { confdFunctions } from './confd-functions.ts';
+import type { RenderContext, RenderFunction } from './render-context.ts';
 import { utilityFunctions } from './utility-functions.ts';
 
 const sharedFunctions = { ...utilityFunctions, ...confdFunctions };
@@ -18,7 +19,7 @@ function call(name: string, args: readonly GoValue[], context: RenderContext): G
 /**
  * Wraps a confd function with a different argument order. `order` gives the new position of each of confd's arguments.
  */
-function reorderArguments(name: string, ...order: number[]): GoFunction {
+function reorderArguments(name: string, ...order: number[]): RenderFunction {
   return {
     parameters: order.map((_, position) => sharedFunctions[name]!.parameters[order.indexOf(position)]!),
     run: (args, context) =>
@@ -33,7 +34,7 @@ function reorderArguments(name: string, ...order: number[]): GoFunction {
 /**
  * Defines a parse function. consul-template accepts the empty string, because that is how it represents a missing key.
  */
-function defineParser(empty: GoValue, parse: (text: ByteString, context: RenderContext) => GoValue): GoFunction {
+function defineParser(empty: GoValue, parse: (text: ByteString, context: RenderContext) => GoValue): RenderFunction {
   return {
     parameters: ['string'],
     run: ([text], context) => (text === '' ? empty : parse(text as ByteString, context)),
@@ -61,7 +62,7 @@ function readListItems(list: GoValue, { budget }: RenderContext): GoValue[] {
   return list.toArray();
 }
 
-function defineQuantifier(decide: (found: readonly boolean[]) => boolean): GoFunction {
+function defineQuantifier(decide: (found: readonly boolean[]) => boolean): RenderFunction {
   return {
     parameters: ['any', 'any'],
     run: ([candidates, container], context) =>
@@ -113,7 +114,7 @@ function loop(args: readonly GoValue[], context: RenderContext): GoValue {
 function defineArithmetic(
   integer: (a: bigint, b: bigint, context: RenderContext) => GoValue,
   float?: (a: number, b: number) => number,
-): GoFunction {
+): RenderFunction {
   return {
     parameters: ['any', 'any'],
     run: ([b, a], context) => {
@@ -141,14 +142,14 @@ function formatTimestamp(
 }
 
 const trim = (text: ByteString): ByteString => textToByteString(trimSpace(byteStringToText(text)));
-const has: GoFunction = {
+const has: RenderFunction = {
   parameters: ['any', 'any'],
   run: ([item, container], context) => includes(container, item, context),
 };
 const join = reorderArguments('join', 1, 0);
 
 /** Functions whose names do not conflict with confd's. */
-export const consulHelpers: Readonly<Record<string, GoFunction>> = {
+export const consulHelpers: Readonly<Record<string, RenderFunction>> = {
   has,
   in: { parameters: ['any', 'any'], run: ([container, item], context) => includes(container, item, context) },
   containsAll: defineQuantifier((found) => !found.includes(false)),
@@ -193,7 +194,7 @@ export const consulHelpers: Readonly<Record<string, GoFunction>> = {
 };
 
 /** consul-template's variants of functions that confd also defines, with different arguments or results. */
-export const consulVariants: Readonly<Record<string, GoFunction>> = {
+export const consulVariants: Readonly<Record<string, RenderFunction>> = {
   contains: has,
   join,
   split: {

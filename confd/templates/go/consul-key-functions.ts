@@ -1,9 +1,9 @@
 /** consul-template's key-value functions. Consul keys have no leading slash. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction, RenderContext } from '../../../lib/go-template/function.ts';
 import { GoList, GoMap, GoStruct, type GoValue } from '../../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
+import type { RenderContext, RenderFunction } from './render-context.ts';
 import { missingKeyError, readValue } from './store-functions.ts';
 
 /** Returns '' for the root, or `/a/b`. */
@@ -52,7 +52,7 @@ function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext
  * Where consul-template would block until keys exist, this fails the render instead, which also leaves the file
  * unchanged.
  */
-function defineList(isRecursive: boolean, mayBeEmpty: boolean): GoFunction {
+function defineList(isRecursive: boolean, mayBeEmpty: boolean): RenderFunction {
   return {
     parameters: ['string'],
     run: ([prefix], context) => {
@@ -105,7 +105,7 @@ function byKey([pairs]: readonly GoValue[], context: RenderContext): GoMap {
 
 export const consulLs = defineList(false, true);
 
-export const consulKeyFunctions: Readonly<Record<string, GoFunction>> = {
+export const consulKeyFunctions: Readonly<Record<string, RenderFunction>> = {
   key: {
     parameters: ['string'],
     run: ([key], context) => {

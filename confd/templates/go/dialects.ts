@@ -4,7 +4,6 @@
  */
 import { coerceArgument } from '../../../lib/go-template/arguments.ts';
 import { builtins } from '../../../lib/go-template/builtins.ts';
-import type { GoFunction } from '../../../lib/go-template/function.ts';
 import { scratch } from '../../../lib/go-template/scratch.ts';
 import { GoList, type GoValue } from '../../../lib/go-template/values.ts';
 import { confdFunctions } from './confd-functions.ts';
@@ -13,14 +12,18 @@ import { consulKeyFunctions, consulLs } from './consul-key-functions.ts';
 import { executeTemplate } from './execute-template.ts';
 import { include } from './include.ts';
 import { nodeFunctions } from './node-functions.ts';
+import type { RenderFunction } from './render-context.ts';
 import { routeFunctions } from './route-functions.ts';
 import { consulService, serviceFunctions } from './service-functions.ts';
 import { utilityFunctions } from './utility-functions.ts';
 
-type Functions = Readonly<Record<string, GoFunction>>;
+type Functions = Readonly<Record<string, RenderFunction>>;
 
 /** Calls the overload that `choose` selects for the arguments, or `fallback` if there is none. */
-function overload(fallback: GoFunction, choose: (args: readonly GoValue[]) => GoFunction | false): GoFunction {
+function overload(
+  fallback: RenderFunction,
+  choose: (args: readonly GoValue[]) => RenderFunction | false,
+): RenderFunction {
   return {
     parameters: fallback.parameters.map(() => 'value'),
     run: (args, context) => {
@@ -76,7 +79,7 @@ const confdCompatibleDialect: Functions = {
   contains: overload(confdDialect.contains!, ([a]) => a instanceof GoList && consulAdditions.in!),
 };
 
-const toMap = (functions: Functions): ReadonlyMap<string, GoFunction> => new Map(Object.entries(functions));
+const toMap = (functions: Functions): ReadonlyMap<string, RenderFunction> => new Map(Object.entries(functions));
 export const DIALECTS = {
   confd: toMap(confdCompatibleDialect),
   // In confd, a relative path never matches anything.
@@ -88,7 +91,7 @@ export const DIALECTS = {
 export const isFunction = (name: string): boolean => DIALECTS.mixed.has(name);
 
 /** The Handlebars helpers have the same names. */
-export function findListingFunctions(kind: NonNullable<GoFunction['lists']>): string[] {
+export function findListingFunctions(kind: NonNullable<RenderFunction['lists']>): string[] {
   return Object.keys(mixedDialect).filter((name) => mixedDialect[name]!.lists === kind);
 }
 
@@ -97,7 +100,7 @@ export function chooseFunctions(
   file: string,
   called: ReadonlySet<string>,
   prefersConsul = false,
-): ReadonlyMap<string, GoFunction> {
+): ReadonlyMap<string, RenderFunction> {
   const usesConfdKeyFunctions = ['get', 'gets', 'getv', 'getvs', 'exists', 'lsdir'].some((name) => called.has(name));
   if (prefersConsul && !usesConfdKeyFunctions) return DIALECTS.consul;
   const isConsul = file.endsWith('.ctmpl') && !usesConfdKeyFunctions;

@@ -1,9 +1,9 @@
 /** consul-template's `executeTemplate`, which returns the output of a defined template instead of printing it. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction } from '../../../lib/go-template/function.ts';
+import type { RenderFunction } from './render-context.ts';
 
-export const executeTemplate: GoFunction = {
+export const executeTemplate: RenderFunction = {
   parameters: ['string'],
   variadic: 'any',
   run: ([name, ...data], context) => {

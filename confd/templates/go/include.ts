@@ -4,8 +4,8 @@
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction } from '../../../lib/go-template/function.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import type { RenderFunction } from './render-context.ts';
 
 /** Maximum depth of nested includes. */
 export const INCLUDE_DEPTH_MAX = 10;
@@ -21,7 +21,7 @@ export function findIncludedFiles(text: string): string[] {
   );
 }
 
-export const include: GoFunction = {
+export const include: RenderFunction = {
   parameters: ['string'],
   variadic: 'any',
   run: ([name, dot], context) => {

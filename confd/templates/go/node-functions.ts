@@ -1,13 +1,13 @@
 /** consul-template's `node`, `nodes` and `datacenters`. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction, RenderContext } from '../../../lib/go-template/function.ts';
 import { GoList, GoStruct, type GoValue, nilList } from '../../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { compareText } from '../../../lib/text/go-path.ts';
 import type { CatalogSource, NodeView, ServiceView } from '../sources/catalog.ts';
 import { createStruct, toStringMap, toTags } from './consul-structs.ts';
 import { LazyFields } from './lazy-fields.ts';
+import type { RenderContext, RenderFunction } from './render-context.ts';
 import { requireServiceSource } from './service-functions.ts';
 
 /** Steps charged for converting one node or one of its instances. */
@@ -80,7 +80,7 @@ function listDatacenters(args: readonly GoValue[], context: RenderContext): GoLi
   return new GoList('[]string', [requireServiceSource(context).catalog.readDatacenter()]);
 }
 
-export const nodeFunctions: Readonly<Record<string, GoFunction>> = {
+export const nodeFunctions: Readonly<Record<string, RenderFunction>> = {
   node: { parameters: [], variadic: 'string', run: readNode },
   nodes: { parameters: [], variadic: 'string', run: listNodes },
   datacenters: { parameters: [], variadic: 'any', run: listDatacenters },

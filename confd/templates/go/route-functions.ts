@@ -1,7 +1,7 @@
 /** The `routes` and `certificates` template functions. */
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction, RenderContext } from '../../../lib/go-template/function.ts';
 import { countRouteSteps, type RouteSource } from '../sources/routes.ts';
+import type { RenderContext, RenderFunction } from './render-context.ts';
 import { toGoValue } from './template-data.ts';
 
 function requireRouteSource({ routes }: RenderContext): RouteSource {
@@ -9,7 +9,7 @@ function requireRouteSource({ routes }: RenderContext): RouteSource {
   return routes;
 }
 
-export const routeFunctions: Readonly<Record<string, GoFunction>> = {
+export const routeFunctions: Readonly<Record<string, RenderFunction>> = {
   routes: {
     parameters: [],
     lists: 'instances',

@@ -4,7 +4,6 @@
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction, RenderContext } from '../../../lib/go-template/function.ts';
 import { GoList, GoStruct, type GoValue, getTypeName } from '../../../lib/go-template/values.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { compareText } from '../../../lib/text/go-path.ts';
@@ -20,6 +19,7 @@ import {
   toTaggedQuery,
 } from '../sources/services.ts';
 import { toConsulInstanceStruct, toInstanceStruct, toSummaryStruct } from './instance-struct.ts';
+import type { RenderContext, RenderFunction } from './render-context.ts';
 
 /** Steps charged for converting one instance. */
 const STEPS_PER_INSTANCE = 8;
@@ -51,7 +51,7 @@ function defineService(
   defaultState: string,
   toStruct: (instance: ServiceInstance) => GoStruct,
   arrange: (all: readonly ServiceInstance[]) => ServiceInstance[],
-): GoFunction {
+): RenderFunction {
   return {
     parameters: ['any'],
     variadic: 'string',
@@ -73,7 +73,7 @@ export const consulService = defineService('passing', toConsulInstanceStruct, (a
   all.toSorted((a, b) => compareText(a.node, b.node) || compareText(readConsulId(a), readConsulId(b))),
 );
 
-export const serviceFunctions: Readonly<Record<string, GoFunction>> = {
+export const serviceFunctions: Readonly<Record<string, RenderFunction>> = {
   service: defineService('up', toInstanceStruct, (all) => all.filter(hasPort)),
   services: {
     parameters: [],

@@ -1,11 +1,11 @@
 /** confd's key-reading functions. They match confd's behavior in edge cases too. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import type { GoFunction, KeySource, RenderContext } from '../../../lib/go-template/function.ts';
 import { createKvPair, GoList } from '../../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { BadPatternError } from '../../../lib/text/glob.ts';
 import { basePath, cleanPath } from '../../../lib/text/go-path.ts';
+import type { RenderContext, RenderFunction, TemplateKeys } from './render-context.ts';
 
 /** Returns the value of a key. Keys are absolute, so a name without a leading slash has no value. */
 export function readValue(key: ByteString, { keys, budget }: RenderContext): ByteString | undefined {
@@ -20,7 +20,7 @@ export function missingKeyError(key: ByteString): GoCallError {
 }
 
 function globPairs(pattern: ByteString, { keys, budget }: RenderContext): { key: ByteString; value: ByteString }[] {
-  let found: ReturnType<KeySource['glob']>;
+  let found: ReturnType<TemplateKeys['glob']>;
   const visitedBefore = keys.visitedCount;
   try {
     found = keys.glob(byteStringToText(pattern));
@@ -54,7 +54,7 @@ function listDirectories(path: ByteString, context: RenderContext): GoList {
   return toNameList(context.keys.listDirectories(byteStringToText(clean)), context);
 }
 
-export const storeFunctions: Readonly<Record<string, GoFunction>> = {
+export const storeFunctions: Readonly<Record<string, RenderFunction>> = {
   exists: {
     parameters: ['string'],
     run: ([key], context) => readValue(key as ByteString, context) !== undefined,

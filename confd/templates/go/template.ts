@@ -7,7 +7,6 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { Budget } from '../../../lib/go-template/budget.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
 import { type ExecutableTemplate, Executor } from '../../../lib/go-template/executor.ts';
-import type { RenderContext } from '../../../lib/go-template/function.ts';
 import { outlineStatements, type TemplateOutline } from '../../../lib/go-template/outline.ts';
 import { parseTemplates } from '../../../lib/go-template/parser.ts';
 import { createKvPair, type GoValue } from '../../../lib/go-template/values.ts';
@@ -15,6 +14,7 @@ import { textToByteString } from '../../../lib/text/byte-text.ts';
 import { decryptingFunctions } from './confd-functions.ts';
 import { chooseFunctions, isFunction } from './dialects.ts';
 import { INCLUDE_DEPTH_MAX } from './include.ts';
+import type { RenderContext } from './render-context.ts';
 import { toGoValue } from './template-data.ts';
 
 function describeMissingFunction(name: string): string | undefined {
@@ -26,7 +26,7 @@ function describeMissingFunction(name: string): string | undefined {
 export type Includes = ReadonlyMap<string, GoTemplate>;
 
 export class GoTemplate {
-  readonly #template: ExecutableTemplate;
+  readonly #template: ExecutableTemplate<RenderContext>;
   readonly #includes: Includes;
 
   /**

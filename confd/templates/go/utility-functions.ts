@@ -7,7 +7,7 @@ import { hostname } from 'node:os';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { Budget } from '../../../lib/go-template/budget.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import { defineStringFunction, type GoFunction } from '../../../lib/go-template/function.ts';
+import { defineStringFunction } from '../../../lib/go-template/function.ts';
 import { parseAnyJson, writeJson } from '../../../lib/go-template/json.ts';
 import { findFirstMatch, PatternError, replacePattern } from '../../../lib/go-template/pattern.ts';
 import { print } from '../../../lib/go-template/printf.ts';
@@ -17,6 +17,7 @@ import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.
 import { SPACE, toLower, toUpper } from '../../../lib/text/runes.ts';
 import { createMap } from './confd-functions.ts';
 import { findInterfaceAddress } from './interface-address.ts';
+import type { RenderFunction } from './render-context.ts';
 import { quotingFunctions } from './word-quoting.ts';
 
 const SPACES = new RegExp(SPACE, 'g');
@@ -82,7 +83,7 @@ function toCamelCase(text: ByteString): ByteString {
     .join('');
 }
 
-function definePerByteFunction(run: (text: ByteString) => ByteString): GoFunction {
+function definePerByteFunction(run: (text: ByteString) => ByteString): RenderFunction {
   return {
     parameters: ['string'],
     run: ([text], { budget }) => {
@@ -92,7 +93,10 @@ function definePerByteFunction(run: (text: ByteString) => ByteString): GoFunctio
   };
 }
 
-function defineRegexFunction(count: number, run: (budget: Budget, ...texts: string[]) => string | boolean): GoFunction {
+function defineRegexFunction(
+  count: number,
+  run: (budget: Budget, ...texts: string[]) => string | boolean,
+): RenderFunction {
   return {
     parameters: Array.from({ length: count }, () => 'string' as const),
     run: (args, { budget }) => {
@@ -109,7 +113,7 @@ function defineRegexFunction(count: number, run: (budget: Budget, ...texts: stri
 }
 
 /** Defines a function that formats a string, number or boolean as a single token. */
-function defineQuotingFunction(run: (text: ByteString) => ByteString): GoFunction {
+function defineQuotingFunction(run: (text: ByteString) => ByteString): RenderFunction {
   return {
     parameters: ['any'],
     run: ([value], { budget }) => {
@@ -124,7 +128,7 @@ function defineQuotingFunction(run: (text: ByteString) => ByteString): GoFunctio
   };
 }
 
-export const utilityFunctions: Readonly<Record<string, GoFunction>> = {
+export const utilityFunctions: Readonly<Record<string, RenderFunction>> = {
   ...Object.fromEntries(Object.entries(quotingFunctions).map(([name, run]) => [name, defineQuotingFunction(run)])),
 
   default: { parameters: ['any', 'any'], run: ([fallback, value]) => (isEmpty(value) ? fallback : value) },

@@ -3,9 +3,7 @@
  * never frames, JSON or HTTP.
  */
 import type { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
-import type { ByteString } from '../../../core/util/bytes.ts';
 import type { FanOutResponse } from './fan-out-response.ts';
 import type { RequestGate } from './request-gate.ts';
 
@@ -67,10 +65,6 @@ export interface Admission {
   readonly decided: boolean;
   /** Name of the caller, once a check has identified it. */
   readonly user: string | undefined;
-  /** The user on whose behalf the caller writes, and the name of its API token, once a proposal has verified them. */
-  readonly author: { readonly user: string; readonly token: string | undefined } | undefined;
-  /** The API token or host credential that identified the caller, and the name to log for it. */
-  readonly credential: { readonly hash: ByteString; readonly name: string } | undefined;
   /** Checks against this member's state. */
   check(request: object, done: CheckCallback): void;
   /** Like `check`, but rejects only after a ReadIndex, because this member may lag behind. */
@@ -82,8 +76,6 @@ export interface Admission {
    * password.
    */
   recheck(request: object, done: CheckCallback): void;
-  /** Proposes a request on behalf of the caller. Permissions are checked when the entry is applied. */
-  propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void;
 }
 
 /** An RPC with its handler. */

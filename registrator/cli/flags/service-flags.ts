@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { UsageError } from '../../../core/util/usage-error.ts';
-import { addLogFlags, type LogFlags } from '../../../lib/cli/context.ts';
+import { addLogFlags, type LogFlags } from '../../../exec/cli/context.ts';
 import { createIntegerRangeParser, toFlagParser, toRepeatableParser } from '../../../lib/cli/values.ts';
 import type { Logger } from '../../../lib/log/log.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';

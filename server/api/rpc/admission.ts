@@ -3,18 +3,32 @@
  * This member's state may be stale, so a denial can be confirmed with a ReadIndex. Per-RPC requirements are listed in
  * core/rpc/table.ts.
  */
+
 import { authorizeEntry } from '../../../core/auth/authorization.ts';
 import { formatCredentialName } from '../../../core/auth/credentials.ts';
 import type { Permit } from '../../../core/auth/permit.ts';
 import { GrpcStatus, isTransient, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Access } from '../../../core/rpc/access.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import { AUTHOR_TOKEN_HEADER } from '../../../core/wire/history.ts';
 import type { Admission, CallContext, CheckCallback } from '../../../lib/grpc/call/service.ts';
 import { type CallerCredential, type KnownUser, toCallerError } from '../security/tokens.ts';
 import { parseBearer } from './bearer.ts';
 import type { RpcContext } from './context.ts';
+
+/** Adds the store's own part to the gRPC library's permission checks. */
+declare module '../../../lib/grpc/call/service.ts' {
+  interface Admission {
+    /** The user on whose behalf the caller writes, and the name of its API token, once a proposal has verified them. */
+    readonly author: { readonly user: string; readonly token: string | undefined } | undefined;
+    /** The API token or host credential that identified the caller, and the name to log for it. */
+    readonly credential: { readonly hash: ByteString; readonly name: string } | undefined;
+    /** Proposes a request on behalf of the caller. Permissions are checked when the entry is applied. */
+    propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void;
+  }
+}
 
 /** Maximum number of times a request is re-proposed because the auth state changed after its caller was identified. */
 export const AUTH_CHANGED_RETRIES_MAX = 8;

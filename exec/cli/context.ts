@@ -5,8 +5,8 @@
 import { type Command, CommanderError, Option } from 'commander';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
-import type { Environment } from '../flags/environment.ts';
-import { type Logger, silentLogger } from '../log/log.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
+import { type Logger, silentLogger } from '../../lib/log/log.ts';
 
 /** A command's injectable dependencies. All fields are optional. */
 export interface CliContext {
