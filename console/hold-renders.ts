@@ -7,17 +7,17 @@ import { options } from 'preact';
 /** Dragging a scrollbar needs renders, and the popup of a `select` reports no release. */
 const CONTROLS = 'a, button, summary, [role=treeitem], label:not(:has(select))';
 
-export function holdRendersWhilePressed(): void {
+export function deferRendersWhilePressed(): void {
   let isPressed = false;
-  let heldRender: (() => void) | undefined;
+  let deferredRender: (() => void) | undefined;
   options.debounceRendering = (render) =>
     queueMicrotask(() => {
-      if (isPressed) heldRender = render;
+      if (isPressed) deferredRender = render;
       else render();
     });
   const release = (): void => {
-    const render = heldRender;
-    [isPressed, heldRender] = [false, undefined];
+    const render = deferredRender;
+    [isPressed, deferredRender] = [false, undefined];
     render?.();
   };
   addEventListener('pointerdown', ({ button, target }) => {

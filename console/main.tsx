@@ -1,7 +1,7 @@
 import { render } from 'preact';
 import { DEMO_MEMBER_NAME } from '../model/demo.ts';
 import { App } from './app.tsx';
-import { holdRendersWhilePressed } from './hold-renders.ts';
+import { deferRendersWhilePressed } from './hold-renders.ts';
 import { displayName } from './store/display-name.ts';
 import { loadSession, session } from './store/session.ts';
 import { trackUser } from './store/user.ts';
@@ -17,7 +17,7 @@ import './styles/narrow.css';
 
 applyTheme();
 trackUser();
-holdRendersWhilePressed();
+deferRendersWhilePressed();
 await Promise.all([loadLanguage(), loadSession()]);
 // The demo has a single user, so it does not ask for a display name.
 if (session.value?.member === DEMO_MEMBER_NAME) displayName.value ??= 'guest';

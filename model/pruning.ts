@@ -5,7 +5,7 @@
 
 /** How many stopped writers, and how many unreachable processes, keep their records until these expire. */
 export const LEFTOVERS_MAX = 500;
-/** How many of those processes are the ones that reported most recently. The others are the oldest. */
+/** Of the unreachable processes that keep their records, this many are the newest, and the rest are the oldest. */
 export const RECENT_PROCESSES_MAX = 100;
 /** How many expired instances on one IP address keep their markers even if they are dead. */
 export const EXPIRED_PER_HOST_MAX = 50;

@@ -19,7 +19,7 @@ import {
   hasFreeTurn,
   isNewlyConfirmed,
 } from '../../model/rollouts/decisions.ts';
-import { holdsTurn, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
+import { hasTurn, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
 import type { Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import type { KeyRange } from '../kv/key.ts';
@@ -117,7 +117,7 @@ export class Coordinator {
   /** Syncs the stored turn with whether the instance currently holds one. */
   async #recordTurn(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
-    if (!holdsTurn(state)) {
+    if (!hasTurn(state)) {
       if (!group.isTurnStored) return false;
       // A pending failure or success must be recorded first, which the next pass does.
       if (state.failure?.halt !== 'pending' && !state.hasPassed) await this.#releaseTurn(options);
@@ -141,7 +141,7 @@ export class Coordinator {
       if (move.kind === 'queue') return this.#queueForTurn(change, group, options);
       if (move.kind !== 'stay') return this.#restart(move.kind, state, group, options);
     }
-    if (!holdsTurn(state) && (group.ticket !== undefined || this.#lease.exists)) await this.#releaseTurn(options);
+    if (!hasTurn(state) && (group.ticket !== undefined || this.#lease.exists)) await this.#releaseTurn(options);
     return { untilMs: move.kind === 'stay' ? move.untilMs : undefined };
   }
 

@@ -100,9 +100,9 @@ export class GroupReader {
       ({ key }) => !this.#deniedKeys.has(key),
     );
     const success = [
-      ...(['members', 'unhealthy', 'held', 'alive'] as const).map((section) => get(keys.section(section), COUNT_ONLY)),
+      ...(['members', 'unhealthy', 'turns', 'alive'] as const).map((section) => get(keys.section(section), COUNT_ONLY)),
       ...(['members', 'unhealthy'] as const).map((section) => get(keys.record(section, keyName), COUNT_ONLY)),
-      ...(['queue', 'priorityQueue', 'held', 'alive'] as const).map((section) => get(keys.record(section, id))),
+      ...(['queue', 'priorityQueue', 'turns', 'alive'] as const).map((section) => get(keys.record(section, id))),
       get(keys.record('calls', keyName)),
       get(keys.section('halts')),
       get(keys.section('baselines')),
@@ -113,10 +113,10 @@ export class GroupReader {
       .catch((error: unknown) => this.#dropDeniedControls(error, controls, options));
     if (response === undefined) return this.read(member, change, options);
     const ranges = response.responses.map(({ response_range }) => response_range as RangeResponse);
-    const [members = 0, unhealthy = 0, held = 0, alive = 0, ownMember = 0, ownUnhealthy = 0] = ranges.map(
+    const [members = 0, unhealthy = 0, turns = 0, alive = 0, ownMember = 0, ownUnhealthy = 0] = ranges.map(
       ({ count }) => count,
     );
-    const [ticket = [], priorityTicket = [], ownHeld = [], ownAlive = [], calls = [], halts = [], baselines = []] =
+    const [ticket = [], priorityTicket = [], ownTurn = [], ownAlive = [], calls = [], halts = [], baselines = []] =
       ranges.slice(6).map(({ kvs }) => kvs);
     const byControl = new Map(controls.map((range, at) => [range, ranges.at(at - controls.length)!.kvs]));
     const resumption = byControl.get(resumeKey)?.map(({ value }) => parseResumption(decodeText(value)));
@@ -130,8 +130,8 @@ export class GroupReader {
       prefix: keys.name.prefix,
       members: members - ownMember,
       unhealthy: unhealthy - ownUnhealthy,
-      turnCount: held - ownHeld.length,
-      hasAbandonedTurns: held - ownHeld.length > alive - ownAlive.length,
+      turnCount: turns - ownTurn.length,
+      hasAbandonedTurns: turns - ownTurn.length > alive - ownAlive.length,
       halts: halts.flatMap((stored) => {
         const halt = parseHalt(decodeText(stored.value));
         return halt?.change.track === parseRecordName(stored) ? { ...halt, revision: stored.mod_revision } : [];
@@ -152,7 +152,7 @@ export class GroupReader {
       isDrainedByName: overrideName !== undefined && isDrainedByName(overrideName, ownOverrides),
       keyName,
       ticket: ticket[0] ?? priorityTicket[0],
-      isTurnStored: ownHeld.length > 0,
+      isTurnStored: ownTurn.length > 0,
       turnLease: ownAlive[0]?.lease,
       unansweredCall: calls.find(({ value }) => !parseCall(decodeText(value)).isAnswered),
       controls: controls.map(({ key, range_end }) => ({ key, range_end })),

@@ -36,7 +36,7 @@ export class GroupStore {
 
   /** Whether another instance is waiting for `change`, restarting with it, or has failed with it. */
   async isRollingOut(change: Change, options: CallOptions): Promise<boolean> {
-    const success = ([...QUEUES, 'held', 'halts'] as const).map((section) =>
+    const success = ([...QUEUES, 'turns', 'halts'] as const).map((section) =>
       get(this.keys.section(section), { limit: SAMPLE_SIZE }),
     );
     const { responses } = await this.#client.txn({ success }, options);
@@ -75,7 +75,7 @@ export class GroupStore {
   takeTurn(turn: Turn, lease: bigint, snapshot: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const { revision, controls, isTurnStored, ticket } = snapshot;
     const compare = [this.keys.turns, this.keys.state, ...controls].map((range) => unchangedSince(range, revision));
-    compare.push(present(isTurnStored || ticket === undefined ? this.#key('held') : { key: ticket.key }));
+    compare.push(present(isTurnStored || ticket === undefined ? this.#key('turns') : { key: ticket.key }));
     return this.#commit(compare, this.#buildTurnWrites(turn, lease), options);
   }
 
@@ -86,17 +86,17 @@ export class GroupStore {
 
   /** Gives up the ticket and the turn. This works even when the store is full. */
   async leave(options: CallOptions): Promise<void> {
-    const writes = ([...QUEUES, 'held', 'alive'] as const).map((section) => del(this.#key(section)));
+    const writes = ([...QUEUES, 'turns', 'alive'] as const).map((section) => del(this.#key(section)));
     await this.#commit([], writes, options);
   }
 
   async listAbandonedTurns(options: CallOptions): Promise<AbandonedTurn[]> {
-    const success = [get(this.keys.section('held')), get(this.keys.section('alive'), { keys_only: true })];
-    const [held = [], alive = []] = (await this.#client.txn({ success }, options)).responses.map(
+    const success = [get(this.keys.section('turns')), get(this.keys.section('alive'), { keys_only: true })];
+    const [turns = [], alive = []] = (await this.#client.txn({ success }, options)).responses.map(
       ({ response_range }) => response_range!.kvs,
     );
     const names = new Set([this.#id, ...alive.map(parseRecordName)]);
-    return held
+    return turns
       .filter((stored) => !names.has(parseRecordName(stored)))
       .map((stored) => ({ stored, turn: parseTurn(decodeText(stored.value)) }));
   }
@@ -156,7 +156,7 @@ export class GroupStore {
     return [
       ...QUEUES.map((queue) => del(this.#key(queue))),
       del(this.keys.section('calls')),
-      put(this.#key('held'), encodeRecord(turn)),
+      put(this.#key('turns'), encodeRecord(turn)),
       put(this.#key('alive'), encodeRecord(undefined), lease),
     ];
   }

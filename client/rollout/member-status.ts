@@ -1,7 +1,7 @@
 /** Derives what an instance reports to its group from its state. */
 import { toAvailability } from '../../model/rollouts/availability.ts';
 import { findHalt, type Group, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
-import { holdsTurn, type InstanceState, isStable, type Values } from '../../model/rollouts/instance.ts';
+import { hasTurn, type InstanceState, isStable, type Values } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import type { Member, Shortage, Turn } from '../../model/rollouts/records.ts';
 
@@ -45,6 +45,6 @@ export function toMemberStatus(
     check: health.kind === 'healthy' ? undefined : policy.healthCheck,
     shortage,
     blockedTurn: turn,
-    isUnhealthy: !isStable(instance) && !holdsTurn(instance),
+    isUnhealthy: !isStable(instance) && !hasTurn(instance),
   };
 }

@@ -15,7 +15,7 @@ const BATCH_CALLS_MAX = 100;
 
 export interface PeerList {
   readonly peers: readonly Peer[];
-  /** Whether any member held a turn when the list was read. */
+  /** Whether any member had a turn when the list was read. */
   readonly hasTurns: boolean;
   /** The ranges in which a change can affect the list. */
   readonly ranges: readonly KeyRange[];
@@ -37,9 +37,9 @@ export class RollCall {
     const [members, calls] = [this.#keys.section('members'), this.#keys.section('calls')];
     let evidence: { readonly found: Evidence; readonly ranges: readonly KeyRange[] } | undefined;
     for (let limit = required + PAGE_SIZE; ; limit *= 4) {
-      const success = [get(members, { limit }), get(calls), get(this.#keys.section('held'), { count_only: true })];
+      const success = [get(members, { limit }), get(calls), get(this.#keys.section('turns'), { count_only: true })];
       const { responses } = await this.#client.txn({ success }, options);
-      const [page, stored, held] = responses.map(({ response_range }) => response_range!);
+      const [page, stored, turns] = responses.map(({ response_range }) => response_range!);
       const ownCalls = this.#matchCalls(stored!.kvs, lease);
       const peers: Peer[] = [];
       for (const [keyName, text] of indexByName(page!.kvs)) {
@@ -50,7 +50,7 @@ export class RollCall {
         peers.push({ keyName, member, availability, call: ownCalls.get(keyName) });
       }
       if (!page!.more || hasEnoughPeers(peers, required, performance.now()))
-        return { peers, hasTurns: held!.count > 0, ranges: [members, calls, ...(evidence?.ranges ?? [])] };
+        return { peers, hasTurns: turns!.count > 0, ranges: [members, calls, ...(evidence?.ranges ?? [])] };
     }
   }
 
@@ -83,15 +83,15 @@ export class RollCall {
   }
 
   async #readEvidence(options: CallOptions): Promise<{ found: Evidence; ranges: KeyRange[] }> {
-    const success = [get(this.#keys.section('unhealthy'), { keys_only: true }), get(this.#keys.section('held'))];
-    const [unhealthy = [], held = []] = (await this.#client.txn({ success }, options)).responses.map(
+    const success = [get(this.#keys.section('unhealthy'), { keys_only: true }), get(this.#keys.section('turns'))];
+    const [unhealthy = [], turns = []] = (await this.#client.txn({ success }, options)).responses.map(
       ({ response_range }) => response_range!.kvs,
     );
     const range = this.#keys.overrides('');
     const overrides = range && (await this.#client.range(range, options).catch(ignoreDenial));
     const found = {
       unhealthy: new Set(unhealthy.map(parseRecordName)),
-      restarting: new Set(held.flatMap(({ value }) => parseTurn(decodeText(value))?.instance ?? [])),
+      restarting: new Set(turns.flatMap(({ value }) => parseTurn(decodeText(value))?.instance ?? [])),
       overrides: indexByName(overrides?.kvs ?? []),
     };
     return { found, ranges: range && overrides ? [range] : [] };

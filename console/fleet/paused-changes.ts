@@ -8,19 +8,19 @@ export interface PausedChanges {
   readonly newerCount: number;
   readonly showNewer: () => void;
   /** Event handlers for the list element. */
-  readonly hold: { readonly onMouseEnter: () => void; readonly onMouseLeave: () => void };
+  readonly hoverHandlers: { readonly onMouseEnter: () => void; readonly onMouseLeave: () => void };
 }
 
 /** `all` is sorted newest first. */
 export function usePausedChanges(all: readonly Change[]): PausedChanges {
   const latest = all[0]?.revision ?? 0;
   /** The latest revision to show, or undefined if not paused. */
-  const [held, setHeld] = useState<number>();
-  const shown = held === undefined ? all : all.filter(({ revision }) => revision <= held);
+  const [pausedAt, setPausedAt] = useState<number>();
+  const shown = pausedAt === undefined ? all : all.filter(({ revision }) => revision <= pausedAt);
   return {
     visible: shown,
     newerCount: all.length - shown.length,
-    showNewer: () => setHeld(latest),
-    hold: { onMouseEnter: () => setHeld(latest), onMouseLeave: () => setHeld(undefined) },
+    showNewer: () => setPausedAt(latest),
+    hoverHandlers: { onMouseEnter: () => setPausedAt(latest), onMouseLeave: () => setPausedAt(undefined) },
   };
 }

@@ -3,7 +3,7 @@
  * open reader needs. The search itself is in core/mvcc/children.ts.
  */
 import { RosterError } from '../errors.ts';
-import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
+import { PinnedStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { Child } from '../mvcc/kv-store.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
 
@@ -25,14 +25,14 @@ export interface ChildrenRequest {
 
 export class ChildrenReader {
   /** The caller must release this when done. */
-  readonly held: HeldStore;
+  readonly pinned: PinnedStore;
   readonly #request: ChildrenRequest;
   readonly #to: ByteString | undefined;
   #from: ByteString | undefined;
   #remaining: number;
 
-  private constructor(held: HeldStore, request: ChildrenRequest) {
-    this.held = held;
+  private constructor(pinned: PinnedStore, request: ChildrenRequest) {
+    this.pinned = pinned;
     this.#request = request;
     const end = prefixEnd(request.prefix);
     this.#to = end === '\0' ? undefined : end;
@@ -42,8 +42,8 @@ export class ChildrenReader {
 
   /** Returns Compacted or FutureRev when the revision cannot be read. */
   static open(source: StoreSource, request: ChildrenRequest): ChildrenReader | RosterError {
-    const held = HeldStore.at(source, request.revision);
-    return held instanceof RosterError ? held : new ChildrenReader(held, request);
+    const pinned = PinnedStore.at(source, request.revision);
+    return pinned instanceof RosterError ? pinned : new ChildrenReader(pinned, request);
   }
 
   /** Whether the reader has returned all requested children. */
@@ -63,13 +63,13 @@ export class ChildrenReader {
    * Returns up to `maxChildren` more children, possibly none. Fails if a snapshot has replaced the state being read.
    */
   step(maxChildren: number): Child[] | RosterError {
-    const replaced = this.held.checkReplaced();
+    const replaced = this.pinned.checkReplaced();
     if (replaced !== undefined) return replaced;
     if (this.done) return [];
     const { prefix, delimiter, revision } = this.#request;
-    const slice = this.held.store.children(
+    const slice = this.pinned.store.children(
       // At an old revision, counting would have to look up every key.
-      { prefix, delimiter, from: this.#from!, to: this.#to, revision: this.held.revision, count: revision <= 0 },
+      { prefix, delimiter, from: this.#from!, to: this.#to, revision: this.pinned.revision, count: revision <= 0 },
       { children: Math.min(maxChildren, this.#remaining), looks: CHILDREN_SCAN_KEYS_MAX },
     );
     this.#from = slice.next;

@@ -35,7 +35,7 @@ export class CompactionPacer {
   #inProgress = false;
   /** Number of removals waiting for the next commit. */
   #pendingRemovals = 0;
-  #holdCount = 0;
+  #pinCount = 0;
   #waiters: DoneCallback[] = [];
 
   constructor(options: CompactionPacerOptions) {
@@ -49,7 +49,7 @@ export class CompactionPacer {
 
   /** Whether {@link work} has anything to do now. */
   get hasWork(): boolean {
-    return this.#inProgress && this.#holdCount === 0 && !this.#isAtLimit;
+    return this.#inProgress && this.#pinCount === 0 && !this.#isAtLimit;
   }
 
   /** See {@link Machine.pendingRemovals}. */
@@ -59,7 +59,7 @@ export class CompactionPacer {
 
   /** See {@link Machine.commitWish}. */
   get commitWish(): CommitUrgency {
-    if (!this.#inProgress || this.#holdCount > 0 || !this.#isAtLimit) return 'none';
+    if (!this.#inProgress || this.#pinCount > 0 || !this.#isAtLimit) return 'none';
     return this.#waiters.length > 0 ? 'now' : 'due';
   }
 
@@ -87,11 +87,11 @@ export class CompactionPacer {
   }
 
   /** Pauses removal until the returned function is called. Call that function only once. */
-  hold(): () => void {
-    this.#holdCount++;
+  pin(): () => void {
+    this.#pinCount++;
     return () => {
-      this.#holdCount--;
-      if (this.#holdCount === 0 && this.#inProgress) this.#options.onWork();
+      this.#pinCount--;
+      if (this.#pinCount === 0 && this.#inProgress) this.#options.onWork();
     };
   }
 

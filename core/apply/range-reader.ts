@@ -3,7 +3,7 @@
  * that an open reader needs. Does not sort or filter.
  */
 import { RosterError } from '../errors.ts';
-import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
+import { PinnedStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { EncodedSlice, KvStore, SliceLimits } from '../mvcc/kv-store.ts';
 import { type ByteString, toExclusiveEnd } from '../util/bytes.ts';
 import type { KeyValue, RangeRequest } from '../wire/messages.ts';
@@ -24,7 +24,7 @@ type SliceArguments = [from: ByteString, to: ByteString | undefined, revision: n
 
 export class RangeReader {
   /** The caller must release this when done. */
-  readonly held: HeldStore;
+  readonly pinned: PinnedStore;
   readonly #to: ByteString | undefined;
   readonly #limit: number;
   readonly #countOnly: boolean;
@@ -41,13 +41,13 @@ export class RangeReader {
   /** Known up front, except when reading at an old revision. */
   #count: number | undefined;
 
-  private constructor(held: HeldStore, request: RangeRequest) {
-    this.held = held;
+  private constructor(pinned: PinnedStore, request: RangeRequest) {
+    this.pinned = pinned;
     const { key, range_end: end } = request;
     this.#from = key;
     this.#to = toExclusiveEnd(key, end);
     if (this.#to !== undefined && this.#to <= key) this.#from = undefined;
-    else this.#count = held.store.knownCount(key, this.#to, held.revision);
+    else this.#count = pinned.store.knownCount(key, this.#to, pinned.revision);
     this.#measureFrom = this.#from;
     this.#limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
     this.#countOnly = request.count_only;
@@ -58,8 +58,8 @@ export class RangeReader {
    * the revision cannot be read.
    */
   static open(source: StoreSource, request: RangeRequest): RangeReader | RosterError {
-    const held = HeldStore.at(source, request.revision);
-    return held instanceof RosterError ? held : new RangeReader(held, request);
+    const pinned = PinnedStore.at(source, request.revision);
+    return pinned instanceof RosterError ? pinned : new RangeReader(pinned, request);
   }
 
   /** The number of keys in the whole range. Valid only when {@link done}, or after {@link measure}. */
@@ -87,12 +87,12 @@ export class RangeReader {
    * valid. Fails in the same cases as `step`.
    */
   measure(onSize: (bytes: number) => void): boolean | RosterError {
-    const replaced = this.held.checkReplaced();
+    const replaced = this.pinned.checkReplaced();
     if (replaced !== undefined) return replaced;
     const from = this.#measureFrom;
     if (from === undefined) return true;
     const pairs = this.#countOnly ? 0 : this.#limit - this.#measuredCount;
-    const slice = this.held.store.measure(from, this.#to, this.held.revision, {
+    const slice = this.pinned.store.measure(from, this.#to, this.pinned.revision, {
       pairs,
       bytes: 0,
       looks: STEP_SCAN_KEYS_MAX,
@@ -133,8 +133,8 @@ export class RangeReader {
   }
 
   #step(limits: StepLimits, read: (store: KvStore, ...args: SliceArguments) => EncodedSlice): RosterError | undefined {
-    const { held } = this;
-    const replaced = held.checkReplaced();
+    const { pinned } = this;
+    const replaced = pinned.checkReplaced();
     if (replaced !== undefined || this.done) return replaced;
     const pairs = this.#wantsPairs ? Math.min(limits.pairs, this.#limit - this.#returnedCount) : 0;
     const sliceLimits = { pairs, bytes: limits.bytes, looks: STEP_SCAN_KEYS_MAX };
@@ -142,7 +142,7 @@ export class RangeReader {
       emittedCount: given,
       seenCount,
       next,
-    } = read(held.store, this.#from!, this.#to, held.revision, sliceLimits);
+    } = read(pinned.store, this.#from!, this.#to, pinned.revision, sliceLimits);
     this.#from = next;
     this.#seenCount += seenCount;
     this.#returnedCount += given;

@@ -149,7 +149,7 @@ export class StateMachine implements Machine {
   /** Background tasks. {@link work} runs them round-robin so that no task starves the others. */
   readonly #backgroundTasks: readonly { hasWork(): boolean; work(): void }[];
   #taskIndex = 0;
-  readonly #source: StoreSource = { store: () => this.store, hold: () => this.#compaction.hold() };
+  readonly #source: StoreSource = { store: () => this.store, pin: () => this.#compaction.pin() };
 
   /** See createStateMachine. If the backend is not empty, run {@link restore} to completion before use. */
   constructor(options: StateMachineOptions) {

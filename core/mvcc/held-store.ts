@@ -1,5 +1,5 @@
 /**
- * A store handle for incremental reads. Compaction removes nothing until the reader releases its hold, and the reader
+ * A store handle for incremental reads. Compaction removes nothing until the reader releases its pin, and the reader
  * can detect when a snapshot replaces the store.
  */
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
@@ -9,10 +9,10 @@ import type { KvStore } from './kv-store.ts';
 export interface StoreSource {
   store(): KvStore;
   /** Pauses row removal by compaction until the returned function is called. */
-  hold(): () => void;
+  pin(): () => void;
 }
 
-export class HeldStore {
+export class PinnedStore {
   /** The revision being read. */
   readonly revision: number;
   /** The store's revision when the read began. */
@@ -30,21 +30,21 @@ export class HeldStore {
   }
 
   /** Starts a read at the current revision, without pausing compaction yet. */
-  static now(source: StoreSource): HeldStore {
-    return new HeldStore(source, 0);
+  static now(source: StoreSource): PinnedStore {
+    return new PinnedStore(source, 0);
   }
 
   /**
    * Starts a read at `revision` (0 for the current revision) and pauses compaction. Returns Compacted or FutureRev if
    * the revision is not readable.
    */
-  static at(source: StoreSource, revision: number): HeldStore | RosterError {
+  static at(source: StoreSource, revision: number): PinnedStore | RosterError {
     const store = source.store();
     if (revision > store.revision) return rosterError('FutureRev');
     if (revision > 0 && revision < store.compactRevision) return rosterError('Compacted');
-    const held = new HeldStore(source, revision);
-    held.hold();
-    return held;
+    const pinned = new PinnedStore(source, revision);
+    pinned.pin();
+    return pinned;
   }
 
   /** Returns an error if a snapshot has replaced the store, in which case the read cannot continue. */
@@ -56,8 +56,8 @@ export class HeldStore {
     );
   }
 
-  hold(): void {
-    this.#release ??= this.#source.hold();
+  pin(): void {
+    this.#release ??= this.#source.pin();
   }
 
   /** Lets compaction continue. Call when the read is complete or will be paused for a long time. */
@@ -71,7 +71,7 @@ export class HeldStore {
     if (this.#release === undefined && this.revision < this.#source.store().compactRevision) {
       return rosterError('Compacted');
     }
-    this.hold();
+    this.pin();
     return undefined;
   }
 }

@@ -4,7 +4,7 @@
  * on their descendants. Compaction never removes data that an open reader needs.
  */
 import type { RosterError } from '../errors.ts';
-import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
+import { PinnedStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { KvStore } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
@@ -45,7 +45,7 @@ export class V2Reader {
   readonly revision: number;
   /** Approximate memory used by the nodes read so far. */
   bytes = 0;
-  readonly #heldStore: HeldStore;
+  readonly #pinnedStore: PinnedStore;
   readonly #store: KvStore;
   readonly #query: V2Query;
   readonly #lookup: PairLookup;
@@ -57,10 +57,10 @@ export class V2Reader {
   #done = false;
 
   constructor(source: StoreSource, query: V2Query) {
-    this.#heldStore = HeldStore.now(source);
-    this.#store = this.#heldStore.store;
+    this.#pinnedStore = PinnedStore.now(source);
+    this.#store = this.#pinnedStore.store;
     this.#query = query;
-    this.revision = this.#heldStore.revision;
+    this.revision = this.#pinnedStore.revision;
     this.#lookup = (key) => this.#readPair(key);
     this.#steps = this.#read();
   }
@@ -78,18 +78,18 @@ export class V2Reader {
   /** Runs one step. Fails if a snapshot has replaced the state being read. */
   step(): RosterError | undefined {
     if (this.#done) return undefined;
-    const error = this.#heldStore.checkReplaced();
+    const error = this.#pinnedStore.checkReplaced();
     if (error !== undefined) return error;
     this.#keysExamined = 0;
     if (this.#steps.next().done === true) this.close();
-    else this.#heldStore.hold();
+    else this.#pinnedStore.pin();
     return undefined;
   }
 
   /** Must be called if the read is abandoned. */
   close(): void {
     this.#done = true;
-    this.#heldStore.release();
+    this.#pinnedStore.release();
   }
 
   *#read(): Generator<void, void> {

@@ -7,7 +7,7 @@
 import { InvalidRecord } from '../invalid-record.ts';
 import { parseOverride } from '../services/override.ts';
 import { type Change, isSameChange, matchesStamps } from './change.ts';
-import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
+import { hasTurn, type InstanceState, isStable, type Values } from './instance.ts';
 import { guardsAvailability, type RolloutPolicy } from './policy.ts';
 import { type Availability, type Member, type Shortage, UNAVAILABLE_LISTED_MAX } from './records.ts';
 
@@ -17,7 +17,7 @@ export const ANSWER_MS = 5_000;
 const SPARE_CALLS = 2;
 
 export function toAvailability(state: InstanceState<Values>): Availability {
-  if (holdsTurn(state) || state.phase.kind === 'curing') return 'restarting';
+  if (hasTurn(state) || state.phase.kind === 'curing') return 'restarting';
   if (state.health.kind === 'unhealthy') return 'unhealthy';
   if (!isStable(state)) return 'starting';
   return state.isDrained ? 'drained' : 'serving';
@@ -55,7 +55,7 @@ export function isDrainedByName(instance: string, overrides: ReadonlyMap<string,
 export interface Evidence {
   /** The last segments of the keys of the members that are starting or unhealthy. */
   readonly unhealthy: ReadonlySet<string>;
-  /** The instances that hold a turn. */
+  /** The instances that have a turn. */
   readonly restarting: ReadonlySet<string>;
   readonly overrides: ReadonlyMap<string, string>;
 }

@@ -6,7 +6,7 @@ import { formatCanaryKey } from '../releases/key-layout.ts';
 import { isIdle, isWaived } from './availability.ts';
 import { type Change, isCanaryTrack, isSameChange, isStoppedBy, matchesStamps } from './change.ts';
 import type { Pause } from './controls.ts';
-import { type Failure, holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
+import { type Failure, hasTurn, type InstanceState, isStable, type Values } from './instance.ts';
 import { countAllowedTurns, guardsAvailability, type RolloutPolicy, SUSTAINED_MS, YIELD_MS } from './policy.ts';
 import type { Baseline, Halt, MemberState } from './records.ts';
 
@@ -22,7 +22,7 @@ export interface Group {
   readonly members: number;
   readonly unhealthy: number;
   readonly turnCount: number;
-  /** Whether a held turn has lost its marker. */
+  /** Whether a turn in progress has lost its marker. */
   readonly hasAbandonedTurns: boolean;
   readonly halts: readonly StoredHalt[];
   /** By track. */
@@ -116,7 +116,7 @@ export function decideAction(
   const failure = findOwnFailure(state, group);
   if (failure !== undefined && failure.halt !== 'none') return STAY;
   if (nowMs < wantedSinceMs) return { kind: 'stay', untilMs: wantedSinceMs };
-  if (holdsTurn(state)) {
+  if (hasTurn(state)) {
     // Several healthy instances must not move to an untested change together.
     return health.kind !== 'healthy' || group.turnCount === 0 || isChangeTested(state, group)
       ? { kind: 'continue' }
@@ -231,7 +231,7 @@ export function toMemberState(state: InstanceState<Values>, group: Pick<Group, '
   const { phase, wanted, target, health, failure } = state;
   const isBehind = wanted.id !== target.id;
   if ((isBehind || failure !== undefined) && findHalt(group, wanted.change)) return 'halted';
-  if (holdsTurn(state) || phase.kind === 'curing') return 'restarting';
+  if (hasTurn(state) || phase.kind === 'curing') return 'restarting';
   if (phase.kind === 'starting') return 'starting';
   if (health.kind !== 'healthy') return isBehind && failure === undefined ? 'waiting' : 'unhealthy';
   return isBehind || failure?.halt === 'pending' ? 'waiting' : 'current';

@@ -262,7 +262,7 @@ export function transition<V extends Values>(
 
 export const isStable = ({ health }: InstanceState<Values>): boolean => health.kind === 'healthy' && health.isStable;
 
-export function holdsTurn({ phase }: InstanceState<Values>): boolean {
+export function hasTurn({ phase }: InstanceState<Values>): boolean {
   return phase.kind === 'restarting' || phase.kind === 'recovering';
 }
 

@@ -49,7 +49,7 @@ interface GroupAccumulator extends GroupName {
   readonly halts: ReportedHalt[];
   readonly blocked: Change[];
   readonly crashes: Crash[];
-  readonly held: Map<string, ReportedHalt | undefined>;
+  readonly turns: Map<string, ReportedHalt | undefined>;
   readonly alive: Set<string>;
   hasOwnMembers: boolean;
 }
@@ -71,7 +71,7 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       halts: [],
       blocked: [],
       crashes: [],
-      held: new Map(),
+      turns: new Map(),
       alive: new Set(),
       hasOwnMembers: false,
     };
@@ -92,9 +92,9 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       group.hasOwnMembers ||= section === 'members';
       if (section === 'members' || !group.members.has(name)) group.members.set(name, record);
     } else if (section === 'alive') findOrCreateGroup(recordKey).alive.add(name);
-    else if (section === 'held') {
+    else if (section === 'turns') {
       const turn = parseTurn(toText(value));
-      findOrCreateGroup(recordKey).held.set(
+      findOrCreateGroup(recordKey).turns.set(
         name,
         turn && { instance: turn.instance, reason: ABANDONED_REASON, revision, record: turn },
       );
@@ -122,11 +122,11 @@ function toProgress({
   halts,
   blocked,
   crashes,
-  held,
+  turns,
   alive,
   hasOwnMembers,
 }: GroupAccumulator): GroupProgress {
-  const abandoned = [...held].flatMap(([name, halt]) => (alive.has(name) ? [] : (halt ?? [])));
+  const abandoned = [...turns].flatMap(([name, halt]) => (alive.has(name) ? [] : (halt ?? [])));
   const copied = hasOwnMembers ? undefined : records.find(({ halt }) => halt !== undefined)?.halt;
   return {
     prefix,

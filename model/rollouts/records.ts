@@ -36,8 +36,8 @@ export const SECTIONS = {
   /** A {@link Crash} for each instance that has crashed recently. Its lease is never renewed. */
   crashes: 'crashes/',
   /** A {@link Turn} for each restart in progress. */
-  held: 'turns/held/',
-  /** Leased: a marker for each held turn. A turn without one is abandoned. */
+  turns: 'turns/held/',
+  /** Leased: a marker for each turn in progress. A turn without one is abandoned. */
   alive: 'turns/alive/',
   /** A {@link Baseline} for each track. */
   baselines: 'state/baselines/',

@@ -155,10 +155,10 @@ export class Channel {
   /** Sends one message and resolves with the response. Rejects with a GrpcError. */
   async unary(request: Request, message: Uint8Array, signal?: AbortSignal): Promise<Buffer> {
     if (!this.#sendQueue.tryAcquire()) await this.#sendQueue.acquire(request.deadline, signal);
-    let holdsSlot = true;
+    let hasSlot = true;
     const release = (): void => {
-      if (holdsSlot) this.#sendQueue.release();
-      holdsSlot = false;
+      if (hasSlot) this.#sendQueue.release();
+      hasSlot = false;
     };
     try {
       return await this.#unary(this.#connection, request, message, signal, release);

@@ -11,7 +11,7 @@ const USABLE_SHARE = 0.96;
  */
 const SHARE_FACTOR = 4;
 
-export const isFairShare = (held: number, left: number): boolean => left >= 1 && held < SHARE_FACTOR * left;
+export const isFairShare = (used: number, left: number): boolean => left >= 1 && used < SHARE_FACTOR * left;
 
 /** `calls` pauses every request, and `orders` only new orders. */
 export const PAUSE_NAMES = ['calls', 'orders'] as const;
@@ -62,12 +62,12 @@ export class Budget {
       const [bucket, part] = this.#listBuckets(name, demand);
       if (bucket === undefined) continue;
       const left = Math.max(1, Math.floor(this.#settings.limits[name]!.count * USABLE_SHARE)) - bucket.used;
-      const held = part?.used ?? 0;
-      if (isFairShare(held, left)) continue;
+      const used = part?.used ?? 0;
+      if (isFairShare(used, left)) continue;
       // Only claims empty a full bucket, and they do not end with time.
       if (bucket.fullAtMs <= this.#nowMs) return { limit: name, untilMs: this.#nowMs + bucket.intervalMs };
       // Each interval returns one token to the bucket, and takes one off the service's count.
-      const intervals = Math.max(1 - left, (held - SHARE_FACTOR * left) / (SHARE_FACTOR + 1));
+      const intervals = Math.max(1 - left, (used - SHARE_FACTOR * left) / (SHARE_FACTOR + 1));
       return { limit: name, untilMs: this.#nowMs + Math.floor(intervals * bucket.intervalMs) + 1 };
     }
     return undefined;

@@ -57,7 +57,7 @@ export abstract class HostProbe {
       for (const host of known.keys()) if (!answers.has(host)) known.delete(host);
     const changed = [...answers.keys()].filter((host) => answers.get(host)?.join() !== this.#answers.get(host)?.join());
     this.#answers = answers;
-    this.#suspect(changed.filter((host) => this.#unserved.get(host)?.reason === undefined));
+    this.#markUnserved(changed.filter((host) => this.#unserved.get(host)?.reason === undefined));
     if (changed.length > 0) this.#task.runIn(this.#timing.retryMs);
   }
 
@@ -77,7 +77,7 @@ export abstract class HostProbe {
     return [...this.#unserved].map(([host, { reason }]) => ({ host, reason }));
   }
 
-  #suspect(hosts: readonly string[]): void {
+  #markUnserved(hosts: readonly string[]): void {
     for (const host of hosts) {
       this.#served.delete(host);
       this.#unserved.set(host, { sinceMs: performance.now() });
@@ -104,7 +104,7 @@ export abstract class HostProbe {
     for (const host of [...this.#served].slice(0, Math.ceil(this.#served.size / ROUND_INTERVALS))) {
       const failure = await this.probe(host);
       if (!this.#served.has(host)) continue;
-      if (failure !== undefined) return this.#suspect([...this.#served]);
+      if (failure !== undefined) return this.#markUnserved([...this.#served]);
       this.#served.delete(host);
       this.#served.add(host);
     }

@@ -10,14 +10,14 @@ import { formatNumber, pluralize, t } from '../../text/text.ts';
 import './store-page.css';
 
 export function Page(): JSX.Element {
-  const { visible, newerCount, showNewer, hold } = usePausedChanges(changes.value);
+  const { visible, newerCount, showNewer, hoverHandlers } = usePausedChanges(changes.value);
   return (
     <main id="main" class="pad under">
       <a class="up" href={buildHref('overview')}>
         <Icon shape="back" />
         {t('Overview')}
       </a>
-      <section aria-label={t('All changes')} {...hold}>
+      <section aria-label={t('All changes')} {...hoverHandlers}>
         <div class="top">
           <h1>{t('All changes')}</h1>
           {newerCount === 0 ? null : (

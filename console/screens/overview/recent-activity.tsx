@@ -28,7 +28,7 @@ const SHOWN_CHANGES_MAX = 20;
 
 export function RecentActivity(): JSX.Element {
   const [changeToUndo, setChangeToUndo] = useState<Change>();
-  const { visible, newerCount, showNewer, hold } = usePausedChanges(userChanges.value);
+  const { visible, newerCount, showNewer, hoverHandlers } = usePausedChanges(userChanges.value);
   const all = visible.slice(0, SHOWN_CHANGES_MAX);
   const days = new Map<string, Change[]>();
   for (const change of all) {
@@ -36,7 +36,7 @@ export function RecentActivity(): JSX.Element {
     days.set(day, [...(days.get(day) ?? []), change]);
   }
   return (
-    <aside class="people" aria-labelledby="people" {...hold}>
+    <aside class="people" aria-labelledby="people" {...hoverHandlers}>
       <div class="top">
         <h2 id="people">{t('Recent activity')}</h2>
         {newerCount === 0 ? null : (

@@ -82,14 +82,15 @@ export function printRoutes(context: Context, routes: readonly ListedRoute[]): v
     return isShortened ? `${subject}: ${summarizeRoute(route)}` : [];
   });
   // A renderer's trouble affects many routes alike.
-  const doubts = routes
+  const rendererNotes = routes
     .flatMap(({ outcomes }) => outcomes.filter(({ state }) => !isRouteProblem(state)))
     .flatMap(({ state, reasons }) =>
       reasons.map((reason) => (state === 'unreported' ? reason : `${ROUTE_STATE_LABELS[state]}: ${reason}`)),
     );
-  if (routes.some(labelCertificate)) doubts.push('For details on the certificates, run: rosterctl certificate list');
-  if (notes.length + doubts.length > 0) context.print('');
-  for (const note of new Set([...notes, ...doubts])) printText(context, note);
+  if (routes.some(labelCertificate))
+    rendererNotes.push('For details on the certificates, run: rosterctl certificate list');
+  if (notes.length + rendererNotes.length > 0) context.print('');
+  for (const note of new Set([...notes, ...rendererNotes])) printText(context, note);
 }
 
 export function routeToJson(status: ListedRoute): object {

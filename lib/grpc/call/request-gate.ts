@@ -1,5 +1,5 @@
 /**
- * Flow control for the requests on one stream. While a hold is active, the transport stops reading and delivering
+ * Flow control for the requests on one stream. While a pause is active, the transport stops reading and delivering
  * requests, so a client that sends too fast gets backpressure instead of errors. The gate does not buffer requests.
  */
 
@@ -7,42 +7,42 @@
 export const PENDING_REQUESTS_HIGH_WATER_MARK = 500;
 
 export class RequestGate {
-  /** Called when the last hold is released. */
+  /** Called when the last pause is released. */
   onOpen: (() => void) | undefined;
-  #holds = 0;
+  #activePauses = 0;
   #ended = false;
 
   /** Whether the next request may be delivered. */
   get open(): boolean {
-    return this.#holds === 0 || this.#ended;
+    return this.#activePauses === 0 || this.#ended;
   }
 
   /** Called when the call has finished, so that the transport can read and discard the remaining requests. */
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
-    if (this.#holds > 0) this.onOpen?.();
+    if (this.#activePauses > 0) this.onOpen?.();
   }
 
-  /** Creates an inactive hold. The gate is open while no hold is active. */
-  hold(): Hold {
-    return new Hold((change) => {
-      this.#holds += change;
-      if (change < 0 && this.#holds === 0 && !this.#ended) this.onOpen?.();
+  /** Creates an inactive pause. The gate is open while no pause is active. */
+  createPause(): RequestPause {
+    return new RequestPause((change) => {
+      this.#activePauses += change;
+      if (change < 0 && this.#activePauses === 0 && !this.#ended) this.onOpen?.();
     });
   }
 }
 
-export class Hold {
+export class RequestPause {
   readonly #onChange: (change: 1 | -1) => void;
   #isActive = false;
 
-  /** Called only by {@link RequestGate.hold}. */
+  /** Called only by {@link RequestGate.createPause}. */
   constructor(onChange: (change: 1 | -1) => void) {
     this.#onChange = onChange;
   }
 
-  /** Releasing a hold may synchronously run the next request's handler. */
+  /** Releasing a pause may synchronously run the next request's handler. */
   set(active: boolean): void {
     if (active === this.#isActive) return;
     this.#isActive = active;
@@ -50,7 +50,7 @@ export class Hold {
   }
 
   /**
-   * Activates the hold at {@link PENDING_REQUESTS_HIGH_WATER_MARK} pending requests, and releases it below half that
+   * Activates the pause at {@link PENDING_REQUESTS_HIGH_WATER_MARK} pending requests, and releases it below half that
    * number.
    */
   updatePending(requests: number): void {

@@ -9,7 +9,7 @@ import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 
 const stencil: unique symbol = Symbol('stencil');
 
-interface StencilHolder {
+interface CachingResponse {
   [stencil]?: MessageTemplate<object>;
 }
 
@@ -21,7 +21,7 @@ export function getOrCreateStencil(
   type: MessageType<object>,
   { response, field }: FanOutResponse,
 ): MessageTemplate<object> {
-  const holder = response as StencilHolder;
-  holder[stencil] ??= new MessageTemplate(type, response, field as never, PREFIX_BYTES, writePrefix);
-  return holder[stencil];
+  const caching = response as CachingResponse;
+  caching[stencil] ??= new MessageTemplate(type, response, field as never, PREFIX_BYTES, writePrefix);
+  return caching[stencil];
 }

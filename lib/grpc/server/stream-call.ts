@@ -46,9 +46,9 @@ export class StreamCall extends Call {
   readonly #activeCalls: Set<StreamCall>;
   readonly #responder: CallResponder;
   readonly requests = new RequestGate();
-  readonly #backpressureHold = this.requests.hold();
-  readonly #yieldHold = this.requests.hold();
-  readonly #queueHold = this.requests.hold();
+  readonly #backpressurePause = this.requests.createPause();
+  readonly #yieldPause = this.requests.createPause();
+  readonly #queuePause = this.requests.createPause();
   readonly #pausedBuffer = new PausedRequestBuffer();
   #handler: StreamHandler<object> | undefined;
   #messageCount = 0;
@@ -93,8 +93,8 @@ export class StreamCall extends Call {
   #queueIfOverloaded(): void {
     const { queue } = this.environment;
     if (queue === undefined || this.#method.isUrgent || queue.admit()) return;
-    this.#queueHold.set(true);
-    queue.add(() => this.#queueHold.set(false));
+    this.#queuePause.set(true);
+    queue.add(() => this.#queuePause.set(false));
   }
 
   override end(): void {
@@ -133,10 +133,10 @@ export class StreamCall extends Call {
 
   /** Yields until the next event loop iteration, so that a burst from one client does not block the loop. */
   #yieldToEventLoop(): void {
-    this.#yieldHold.set(true);
+    this.#yieldPause.set(true);
     setImmediate(() => {
       this.#messagesThisTurn = 0;
-      this.#yieldHold.set(false);
+      this.#yieldPause.set(false);
     });
   }
 
@@ -163,7 +163,7 @@ export class StreamCall extends Call {
     if (this.finished) return;
     this.#responder.onDrain?.();
     // The method may have filled the queue again.
-    this.#backpressureHold.set(this.stream.isQueueFull);
+    this.#backpressurePause.set(this.stream.isQueueFull);
   }
 
   protected override release(): void {
@@ -185,7 +185,7 @@ export class StreamCall extends Call {
 
   /** Stops reading requests when there is no room for more responses. */
   #applyBackpressure(hasRoom: boolean): boolean {
-    if (!hasRoom) this.#backpressureHold.set(true);
+    if (!hasRoom) this.#backpressurePause.set(true);
     return hasRoom;
   }
 

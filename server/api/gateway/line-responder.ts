@@ -6,7 +6,7 @@
 import type { RosterError } from '../../../core/errors.ts';
 import { toJson } from '../../../core/wire/json.ts';
 import { WatchResponse } from '../../../core/wire/messages.ts';
-import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
+import type { RequestGate, RequestPause } from '../../../lib/grpc/call/request-gate.ts';
 import type { Responder, StreamMethod } from '../../../lib/grpc/call/service.ts';
 import { DeliveryCache } from '../http/delivery-cache.ts';
 import { StreamingBody, UNBUFFERED_HEADERS } from '../http/streaming-body.ts';
@@ -28,13 +28,13 @@ export class LineResponder implements Responder<object> {
   onFinish: () => void = () => {};
   readonly #method: StreamMethod;
   readonly #resolve: (response: Response) => void;
-  readonly #backpressure: Hold;
+  readonly #backpressure: RequestPause;
   #body: StreamingBody | undefined;
   #isFinished = false;
 
   constructor(method: StreamMethod, requests: RequestGate, resolve: (response: Response) => void) {
     this.#method = method;
-    this.#backpressure = requests.hold();
+    this.#backpressure = requests.createPause();
     this.#resolve = resolve;
   }
 

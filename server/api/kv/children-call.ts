@@ -79,6 +79,6 @@ function readNextChunk(reader: ChildrenReader): ChildrenPiece | undefined | Rost
     mod_revision: modRevision ?? 0,
     keys: keys ?? -1,
   }));
-  if (reader.done) return { children, revision: reader.held.revision };
+  if (reader.done) return { children, revision: reader.pinned.revision };
   return children.length === 0 ? undefined : { children, revision: 0 };
 }

@@ -30,7 +30,7 @@ export interface RolloutCounts {
 }
 
 /** A group can have a problem only if it has a key in one of these. */
-const PROBLEM_SECTIONS = [SECTIONS.halts, SECTIONS.held, SECTIONS.blocked, SECTIONS.crashes];
+const PROBLEM_SECTIONS = [SECTIONS.halts, SECTIONS.turns, SECTIONS.blocked, SECTIONS.crashes];
 
 /** `getStore` is called for each read, because a snapshot can replace the store. */
 export async function countRolloutProblems(getStore: () => Store): Promise<RolloutCounts> {

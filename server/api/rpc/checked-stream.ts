@@ -1,6 +1,6 @@
 /** A stream that authorizes each message before passing it to the method handler, preserving message order. */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
+import type { RequestGate, RequestPause } from '../../../lib/grpc/call/request-gate.ts';
 import type { CheckCallback, Responder } from '../../../lib/grpc/call/service.ts';
 import { StreamInterceptor } from './stream-interceptor.ts';
 
@@ -11,7 +11,7 @@ const HALF_CLOSE = Symbol('the client has finished sending');
 
 export class CheckedStream extends StreamInterceptor {
   readonly #check: (request: object, done: CheckCallback) => void;
-  readonly #hold: Hold | undefined;
+  readonly #pause: RequestPause | undefined;
   #pendingMessages: (object | typeof HALF_CLOSE)[] = [];
   #busy = false;
 
@@ -22,7 +22,7 @@ export class CheckedStream extends StreamInterceptor {
   ) {
     super(responder);
     this.#check = check;
-    this.#hold = requests?.hold();
+    this.#pause = requests?.createPause();
   }
 
   override message(request: object): void {
@@ -42,7 +42,7 @@ export class CheckedStream extends StreamInterceptor {
     this.#pendingMessages.push(next);
     while (!this.#busy && !this.closed && this.#pendingMessages.length > 0)
       this.#process(this.#pendingMessages.shift()!);
-    this.#hold?.updatePending(this.#pendingMessages.length);
+    this.#pause?.updatePending(this.#pendingMessages.length);
   }
 
   #process(next: object | typeof HALF_CLOSE): void {
@@ -64,7 +64,7 @@ export class CheckedStream extends StreamInterceptor {
   #resume(): void {
     while (!this.#busy && !this.closed && this.#pendingMessages.length > 0)
       this.#process(this.#pendingMessages.shift()!);
-    this.#hold?.updatePending(this.#pendingMessages.length);
+    this.#pause?.updatePending(this.#pendingMessages.length);
   }
 }
 

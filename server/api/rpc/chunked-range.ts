@@ -31,14 +31,14 @@ export function measureRange(
       bytes += computeFieldBytes(pairBytes);
     });
     if (measured instanceof RosterError) {
-      reader.held.release();
+      reader.pinned.release();
       share.release();
       done(measured);
       return true;
     }
     if (!measured && !isCanceled()) return false;
     const { willTruncate: more, count } = reader;
-    const first = encode(RangeResponse, { header: createResponseHeader(context, reader.held.storeRevision) });
+    const first = encode(RangeResponse, { header: createResponseHeader(context, reader.pinned.storeRevision) });
     const last = encode(RangeResponse, { more, count });
     done(new ChunkedRange(context, { reader, share }, { first, bytes, last }));
     return true;
@@ -75,7 +75,7 @@ class ChunkedRange implements ChunkedReply {
     this.bytes = first.length + bytes + last.length;
     this.#remainingBytes = this.bytes - last.length;
     this.#pacer = new ReadPacer(context, {
-      held: reader.held,
+      pinned: reader.pinned,
       share,
       piece: () => this.#writeChunk(this.#sink!),
       fail: (error) => this.#fail(error),

@@ -35,7 +35,7 @@ export function collectRange(
   done: (result: RangeResponse | ChunkedReply | RosterError) => void,
 ): void {
   const fail = (error: RosterError): true => {
-    reader.held.release();
+    reader.pinned.release();
     done(error);
     return true;
   };
@@ -45,7 +45,7 @@ export function collectRange(
     if (measured instanceof RosterError) return fail(measured);
     if (call.cancelled) return fail(rosterError('Canceled'));
     if (!measured) return false;
-    reserveForOpenRead(context.reads, reader.held, estimate.bytes(reader.measuredKeyBytes), call, (share) => {
+    reserveForOpenRead(context.reads, reader.pinned, estimate.bytes(reader.measuredKeyBytes), call, (share) => {
       if (share instanceof RosterError) return done(share);
       readAll(context, call, { request, reader, reservation: share }, (result) => {
         if (!('pieced' in result)) share.release();
@@ -109,7 +109,7 @@ function readAll(
     if (collected.bytes > reservation.bytes + SMALL_READ_BYTES) error ??= readTooLargeError(reservation.bytes);
     if (call.cancelled) error ??= rosterError('Canceled');
     if (error === undefined && !reader.done) return false;
-    reader.held.release();
+    reader.pinned.release();
     if (error !== undefined) done(error);
     else respond(context, call, { request, reader, reservation }, collected, done);
     return true;
@@ -124,7 +124,7 @@ function respond(
   done: (result: RangeResponse | ChunkedReply) => void,
 ): void {
   const last = { more: collected.more, count: reader.count };
-  const head = { header: createResponseHeader(context, reader.held.storeRevision) };
+  const head = { header: createResponseHeader(context, reader.pinned.storeRevision) };
   if (call.takesPieces !== true || collected.bytes <= SMALL_READ_BYTES) {
     const kvs: KeyValue[] = [];
     const all = { pairs: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';
-import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
+import type { RequestGate, RequestPause } from '../../../lib/grpc/call/request-gate.ts';
 import {
   type CallContext,
   type Method,
@@ -97,21 +97,21 @@ function createKeepAliveMethod(context: RpcContext): StreamMethod<m.LeaseKeepAli
  */
 export class OrderedResponses<Res extends object> {
   readonly #responder: Responder<Res>;
-  readonly #hold: Hold | undefined;
+  readonly #pause: RequestPause | undefined;
   #pendingResponses: { answer: Res | RosterError | undefined }[] = [];
   #finishing = false;
   #closed = false;
 
   constructor(responder: Responder<Res>, requests: RequestGate | undefined) {
     this.#responder = responder;
-    this.#hold = requests?.hold();
+    this.#pause = requests?.createPause();
   }
 
   /** Reserves a slot for the next response. */
   next(): UnaryCallback<Res> {
     const slot: { answer: Res | RosterError | undefined } = { answer: undefined };
     this.#pendingResponses.push(slot);
-    this.#hold?.updatePending(this.#pendingResponses.length);
+    this.#pause?.updatePending(this.#pendingResponses.length);
     return (response) => {
       slot.answer = response;
       this.#flush();
@@ -136,7 +136,7 @@ export class OrderedResponses<Res extends object> {
       if (answer instanceof RosterError) this.#end(answer);
       else this.#responder.send(answer);
     }
-    this.#hold?.updatePending(this.#pendingResponses.length);
+    this.#pause?.updatePending(this.#pendingResponses.length);
     if (this.#finishing && !this.#closed && this.#pendingResponses.length === 0) this.#end();
   }
 

@@ -3,7 +3,7 @@
  * them. Checks permissions, opens the reader and paces it. Each method defines its own chunks.
  */
 import { RosterError } from '../../../core/errors.ts';
-import type { HeldStore } from '../../../core/mvcc/held-store.ts';
+import type { PinnedStore } from '../../../core/mvcc/held-store.ts';
 import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import { checkPermission, type RpcContext } from './context.ts';
 import { PACED_READ_BYTES, reserveForOpenRead } from './read-budget.ts';
@@ -12,7 +12,7 @@ import { ReadPacer } from './read-pacer.ts';
 /** A response that is read one chunk at a time. */
 export interface ChunkSource<Res extends object> {
   /** `reader.done` is true after the last chunk. */
-  readonly reader: { readonly held: HeldStore; readonly done: boolean };
+  readonly reader: { readonly pinned: PinnedStore; readonly done: boolean };
   /**
    * Returns the next chunk, or undefined if there is nothing to send yet. The next call may reuse the chunk's memory.
    */
@@ -83,10 +83,10 @@ export class PacedCall<Req extends PacedRequest, Res extends object> implements 
       this.#end(pieces);
       return;
     }
-    const { held } = pieces.reader;
-    reserveForOpenRead(this.#context.reads, held, PACED_READ_BYTES, this.#call, (share) => {
+    const { pinned } = pieces.reader;
+    reserveForOpenRead(this.#context.reads, pinned, PACED_READ_BYTES, this.#call, (share) => {
       if (share instanceof RosterError) return this.#end(share);
-      const parts = { held, share, piece: () => this.#send(pieces), fail: (error: RosterError) => this.#end(error) };
+      const parts = { pinned, share, piece: () => this.#send(pieces), fail: (error: RosterError) => this.#end(error) };
       this.#pacer = new ReadPacer(this.#context, parts);
       if (this.#closed) this.#pacer.stop();
       else this.#pacer.step();

@@ -63,7 +63,7 @@ function readChunk(
   const kvs = request.keys_only ? read.map((kv) => projectFields(kv, request)) : read;
   if (!reader.done) return kvs.length === 0 ? undefined : { range_response: { kvs, more: false, count: 0 } };
   const { count, more } = reader;
-  return { range_response: { header: createResponseHeader(context, reader.held.storeRevision), kvs, more, count } };
+  return { range_response: { header: createResponseHeader(context, reader.pinned.storeRevision), kvs, more, count } };
 }
 
 /** Like readChunk, but copies key-value pairs without decoding them, for transports that accept encoded messages. */
@@ -78,7 +78,7 @@ function readEncodedChunk(
   if (piece.length > 0) limits.grow();
   if (!reader.done) return piece.length === 0 ? undefined : { range_response: withEncoded({}, piece) };
   const { count, more } = reader;
-  const first = encode(m.RangeResponse, { header: createResponseHeader(context, reader.held.storeRevision) });
+  const first = encode(m.RangeResponse, { header: createResponseHeader(context, reader.pinned.storeRevision) });
   const last = encode(m.RangeResponse, { more, count });
   return { range_response: withEncoded({}, Buffer.concat([first, piece, last])) };
 }

@@ -80,7 +80,7 @@ function readInSlices(
   if (reader instanceof RosterError) done(reader);
   else if (!isChunked) collectRange(context, call, request, reader, respond);
   else {
-    reserveForOpenRead(context.reads, reader.held, PACED_READ_BYTES, call, (share) => {
+    reserveForOpenRead(context.reads, reader.pinned, PACED_READ_BYTES, call, (share) => {
       if (share instanceof RosterError) done(share);
       else measureRange(context, { reader, share }, () => call.cancelled, respond);
     });

@@ -5,7 +5,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
-import type { HeldStore } from '../../../core/mvcc/held-store.ts';
+import type { PinnedStore } from '../../../core/mvcc/held-store.ts';
 import type { CallContext, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 
 /** Responses larger than this must reserve memory. */
@@ -143,7 +143,7 @@ export class ReadBudget {
  */
 export function reserveForOpenRead(
   budget: ReadBudget,
-  held: HeldStore,
+  pinned: PinnedStore,
   bytes: number,
   caller: Caller,
   done: (result: Reservation | RosterError) => void,
@@ -151,13 +151,13 @@ export function reserveForOpenRead(
   let decided = false;
   budget.reserve(bytes, caller, (share) => {
     decided = true;
-    const error = share instanceof RosterError ? share : held.resume();
+    const error = share instanceof RosterError ? share : pinned.resume();
     if (error === undefined) return done(share);
     if (share instanceof Reservation) share.release();
-    held.release();
+    pinned.release();
     done(error);
   });
-  if (!decided) held.release();
+  if (!decided) pinned.release();
 }
 
 /**

@@ -3,7 +3,7 @@
  * delay compaction by at most COMPACTION_BLOCK_MS_MAX and pin a fully buffered result in memory for at most STALL_MS_MAX.
  */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import type { HeldStore } from '../../../core/mvcc/held-store.ts';
+import type { PinnedStore } from '../../../core/mvcc/held-store.ts';
 import type { RpcContext } from './context.ts';
 import { PACED_READ_BYTES, type Reservation } from './read-budget.ts';
 import { SlicePause } from './slice-pause.ts';
@@ -17,7 +17,7 @@ const STALL_MS_MAX = 5 * 60_000;
 
 export interface ReadPacerOptions {
   /** The store being read, or undefined if the result has already been read in full. */
-  readonly held?: HeldStore;
+  readonly pinned?: PinnedStore;
   /** Released when the read ends. */
   readonly share: Reservation;
   /**
@@ -55,8 +55,8 @@ export class ReadPacer {
       return;
     }
     this.#isAwaitingDrain = true;
-    const { held, share } = this.#options;
-    if (held !== undefined) this.#timer = setTimeout(() => held.release(), COMPACTION_BLOCK_MS_MAX);
+    const { pinned, share } = this.#options;
+    if (pinned !== undefined) this.#timer = setTimeout(() => pinned.release(), COMPACTION_BLOCK_MS_MAX);
     else if (share.bytes > PACED_READ_BYTES)
       this.#timer = setTimeout(() => this.#fail(clientStalledError()), STALL_MS_MAX);
   }
@@ -66,7 +66,7 @@ export class ReadPacer {
     if (!this.#isAwaitingDrain) return;
     this.#isAwaitingDrain = false;
     clearTimeout(this.#timer);
-    const error = this.#options.held?.resume();
+    const error = this.#options.pinned?.resume();
     if (error === undefined) this.#scheduleNext();
     else this.#fail(error);
   }
@@ -76,7 +76,7 @@ export class ReadPacer {
     this.#stopped = true;
     this.#isAwaitingDrain = false;
     clearTimeout(this.#timer);
-    this.#options.held?.release();
+    this.#options.pinned?.release();
     this.#options.share.release();
   }
 

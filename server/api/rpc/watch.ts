@@ -10,7 +10,7 @@ import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { FanOutResponse } from '../../../lib/grpc/call/fan-out-response.ts';
 import { formatGoStatus } from '../../../lib/grpc/call/go-status.ts';
-import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
+import type { RequestPause } from '../../../lib/grpc/call/request-gate.ts';
 import {
   type CallContext,
   type Method,
@@ -44,7 +44,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
   readonly #responder: Responder<m.WatchResponse>;
   readonly #stream: WatchStream;
   readonly #stopListening: () => void;
-  readonly #hold: Hold | undefined;
+  readonly #pause: RequestPause | undefined;
   #pendingRequests: m.WatchRequest[] = [];
   #isCheckingPermission = false;
   #closed = false;
@@ -53,7 +53,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
     this.#context = context;
     this.#call = call;
     this.#responder = responder;
-    this.#hold = call.requests?.hold();
+    this.#pause = call.requests?.createPause();
     this.#stream = context.machine.hub.openStream(createSink(context, responder));
     responder.onDrain = () => this.#stream.drained();
     this.#stopListening = context.security.onChange(() => this.#onAuthChange());
@@ -71,7 +71,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
     }
     this.#pendingRequests.push(request);
     this.#processQueue();
-    this.#hold?.updatePending(this.#pendingRequests.length);
+    this.#pause?.updatePending(this.#pendingRequests.length);
   }
 
   #processQueue(): void {
@@ -101,7 +101,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
       }
       if (!isAsync) return;
       this.#processQueue();
-      this.#hold?.updatePending(this.#pendingRequests.length);
+      this.#pause?.updatePending(this.#pendingRequests.length);
     });
     isAsync = true;
   }

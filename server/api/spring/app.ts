@@ -153,7 +153,7 @@ async function sendIfModified(
   { prefixes, noneMatch, isHead, signal }: ConfigRequest,
   rendering: Rendering,
 ): Promise<Response | { etag: string }> {
-  const release = rendering.hold(signal);
+  const release = rendering.retain(signal);
   let isStreamed = false;
   try {
     // Errors can reveal key names, so they are also deferred until after the permission check below.

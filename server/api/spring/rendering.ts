@@ -1,4 +1,4 @@
-/** A single render of a response. Its memory counts against the read budget until the last holder releases it. */
+/** A single render of a response. Its memory counts against the read budget until the last request releases it. */
 import { RosterError } from '../../../core/errors.ts';
 import {
   type ReadBudget,
@@ -22,7 +22,7 @@ const RESPONSE_MEMORY_FACTOR = 2;
 export class Rendering {
   readonly answer: Promise<ConfigResponse>;
   cancelled = false;
-  #holderCount = 0;
+  #referenceCount = 0;
   readonly #cancelListeners: (() => void)[] = [];
 
   /** `estimate` returns the memory needed for the keys that `work` reads. */
@@ -30,24 +30,24 @@ export class Rendering {
     this.answer = this.#render(budget, queues, estimate, work);
   }
 
-  /** `listener` runs when the last holder releases the response. */
+  /** `listener` runs when the last request releases the response. */
   onCancel(listener: () => void): void {
     if (this.cancelled) listener();
     else this.#cancelListeners.push(listener);
   }
 
   /** Retains the response until `signal` aborts or the returned function is called. */
-  hold(signal: AbortSignal): () => void {
-    let held = true;
+  retain(signal: AbortSignal): () => void {
+    let isRetained = true;
     const release = () => {
-      if (!held) return;
-      held = false;
+      if (!isRetained) return;
+      isRetained = false;
       signal.removeEventListener('abort', release);
-      if (--this.#holderCount > 0) return;
+      if (--this.#referenceCount > 0) return;
       this.cancelled = true;
       for (const listener of this.#cancelListeners.splice(0)) listener();
     };
-    this.#holderCount++;
+    this.#referenceCount++;
     signal.addEventListener('abort', release);
     return release;
   }

@@ -46,7 +46,7 @@ export class Snapshot {
   }
 
   /**
-   * Returns the rendering that other requests still hold, or starts a new one. The caller must call `hold` on it
+   * Returns the rendering that other requests still retain, or starts a new one. The caller must call `retain` on it
    * immediately.
    */
   render(): Rendering {

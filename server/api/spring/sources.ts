@@ -90,7 +90,7 @@ export function* readSources({ machine }: RpcContext, prefixes: readonly string[
     }
     return { revision, sources };
   } finally {
-    for (const { held } of readers) held.release();
+    for (const { pinned } of readers) pinned.release();
   }
 }
 

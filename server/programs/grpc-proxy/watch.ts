@@ -16,7 +16,7 @@ import {
 } from '../../../core/watch/responses.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { type Event, FilterType, type ResponseHeader } from '../../../core/wire/messages.ts';
-import type { Hold } from '../../../lib/grpc/call/request-gate.ts';
+import type { RequestPause } from '../../../lib/grpc/call/request-gate.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import type { Broadcast, WatchReceiver } from './broadcast.ts';
 import { identifyCaller, requiresLeader, verifiesHistory } from './caller.ts';
@@ -60,7 +60,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubClient {
   readonly #hub: WatchHub;
   readonly #responder: Responder<m.WatchResponse>;
   readonly #onEnd: () => void;
-  readonly #hold: Hold | undefined;
+  readonly #pause: RequestPause | undefined;
   readonly #watches = new Map<bigint, ClientWatch>();
   readonly #parkedWatches = new Set<ClientWatch>();
   #pendingRequests: m.WatchRequest[] = [];
@@ -82,7 +82,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubClient {
     this.#hub = hub;
     this.#responder = responder;
     this.#onEnd = onEnd;
-    this.#hold = call.requests?.hold();
+    this.#pause = call.requests?.createPause();
     this.requiresLeader = requiresLeader(call);
     this.verifiesHistory = verifiesHistory(call);
     hub.members.add(this);
@@ -167,7 +167,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubClient {
       else if (request.progress_request !== undefined) this.#requestProgress();
     }
     this.#isProcessing = false;
-    this.#hold?.updatePending(this.#pendingRequests.length);
+    this.#pause?.updatePending(this.#pendingRequests.length);
   }
 
   #createWatch(request: m.WatchCreateRequest): void {

@@ -167,17 +167,17 @@ export class BucketRows {
   readonly #reader: BboltReader;
   /** For error messages. */
   readonly #label: string;
-  readonly #holdsBuckets: boolean;
+  readonly #containsBuckets: boolean;
   readonly #branches: Branch[] = [];
   #leaf: Page;
   #index = 0;
   /** Lower bound for the keys in the current leaf. */
   #lowerBound: Buffer = EMPTY;
 
-  constructor(reader: BboltReader, root: number, inline: Buffer, label: string, holdsBuckets: boolean) {
+  constructor(reader: BboltReader, root: number, inline: Buffer, label: string, containsBuckets: boolean) {
     this.#reader = reader;
     this.#label = label;
-    this.#holdsBuckets = holdsBuckets;
+    this.#containsBuckets = containsBuckets;
     this.#leaf = root === 0 ? new Page(label, inline) : this.#descend(root);
     if (this.#leaf.isBranch) throw pageError(`${label} is stored inline but has branches`);
   }
@@ -198,7 +198,7 @@ export class BucketRows {
     this.key = key;
     this.value = leaf.readData(index, position, keyBytes, leaf.bytes.readUInt32LE(header + 12));
     const isBucket = leaf.bytes.readUInt32LE(header) === BUCKET_FLAG;
-    if (isBucket !== this.#holdsBuckets) {
+    if (isBucket !== this.#containsBuckets) {
       throw pageError(`row ${index + 1} of ${leaf.name} is ${isBucket ? 'a nested bucket' : 'not a bucket'}`);
     }
     return true;

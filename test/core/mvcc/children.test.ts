@@ -45,7 +45,7 @@ function listChildren(store: MvccStore, request: Partial<ChildrenRequest>, batch
     expect(read.length).toBeLessThanOrEqual(batchSize);
     all.push(...read);
   }
-  reader.held.release();
+  reader.pinned.release();
   return all;
 }
 
@@ -113,7 +113,7 @@ describe('children', () => {
     const store = newStore();
     put(store, 'a/1', 'b/1', 'd');
     const reader = ChildrenReader.open(
-      { store: () => store, hold: () => () => {} },
+      { store: () => store, pin: () => () => {} },
       { prefix: '', delimiter: '/', from: '', revision: 0, limit: 0 },
     ) as ChildrenReader;
     expect(reader.step(1)).toMatchObject([{ name: 'a/' }]);

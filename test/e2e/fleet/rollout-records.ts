@@ -36,7 +36,7 @@ export function buildHaltKeys(
 export function buildTurnKeys(group: GroupName, instance: string, change: Change, isAlive: boolean): Keys {
   const directory = formatGroupPrefix(group);
   return {
-    [directory + SECTIONS.held + instance]: formatRecord({ id: `turn-${change.revision}`, instance, change }),
+    [directory + SECTIONS.turns + instance]: formatRecord({ id: `turn-${change.revision}`, instance, change }),
     ...(isAlive && { [directory + SECTIONS.alive + instance]: formatRecord(undefined) }),
   };
 }

@@ -160,8 +160,8 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     patches: [
       {
         file: AVAILABILITY_MODULE,
-        find: "holdsTurn(state) || state.phase.kind === 'curing')\n        return 'restarting'",
-        replace: "holdsTurn(state)) return 'serving'",
+        find: "hasTurn(state) || state.phase.kind === 'curing')\n        return 'restarting'",
+        replace: "hasTurn(state)) return 'serving'",
       },
     ],
     faults: ['publish'],

@@ -237,7 +237,7 @@ export class Checker implements Observer {
 
   /** An instance leaves an aborted canary even during a halt, unless a fault makes the previous values fail. */
   checkAborts(): void {
-    if ([SECTIONS.held, SECTIONS.blocked].some((section) => this.#store.count(GROUP_PREFIX + section) > 0))
+    if ([SECTIONS.turns, SECTIONS.blocked].some((section) => this.#store.count(GROUP_PREFIX + section) > 0))
       this.#lastTurnMs = nowMs();
     if (nowMs() - Math.max(this.#lastTurnMs, this.#changedMs) < ABORT_TIMEOUT_MS) return;
     for (const instance of this.instances) {
