@@ -1,27 +1,50 @@
 /** Help text for `roster` itself and for `roster dev`, whose module is too large to load for it. */
+import { TUTORIAL_HELP } from '../lib/cli/tutorial.ts';
 
+/** The man pages, completions and reference take each indented line that starts with a word for a command. */
 export const ROSTER_HELP = `usage: roster COMMAND [flags]
 
-  serve         run a cluster member with etcd-compatible APIs and flags
-  registrator   register services from Docker, files, or a wrapped command
-                (registrator exec -- COMMAND)
-  exec          run a command with its configuration as environment variables
-  confd         render configuration files from keys and keep them up to date
+Runs and sets up Roster on this host. To inspect services and routes, drain a
+host, roll back a release, create tokens or back up, see rosterctl --help.
+
+Examples:
+  $ roster dev
+  $ roster registrator exec --name web --port 0 -- node server.mjs
+  $ roster confd --proxy nginx --proxy-http-port 8080
+
+Services, routes and configuration:
+  registrator   run the agent, which registers services from Docker, Kubernetes
+                or files; registrator exec runs and registers an application
+  confd         run the renderer, which keeps configuration files up to date;
+                with --proxy, it runs a load balancer for your routes
+  exec          run an application with its configuration as environment
+                variables, without registering it
   dev           run a local demo with a cluster, an agent, and a renderer
-  tls           create, renew and revoke certificates for members and users
-  init          configure a member, agent, renderer, or backups on this host
-  join          add this host to a running cluster, or replace a dead member
-  config        show the effective roster serve settings and their sources
-  gateway       forward TCP connections to cluster members
-  grpc-proxy    run a proxy that caches reads and coalesces watches and
-                lease renewals
-  snapshot      verify a snapshot or restore it to a new data directory
-  convert       convert an etcd data directory
-  recover       check a stopped member's data directory, or recover from a lost
-                write-ahead log
+
+Host and cluster setup:
+  init          set up an agent, renderer, load balancer, backup timer or new
+                cluster under systemd; enroll this host with a join token
+  serve         run a cluster member (server) with etcd's APIs and flags
+  join          add this host to a running cluster as a member, or replace a
+                dead member; for join tokens, use init instead
+  tls           create, renew and revoke TLS certificates for members and users
+  config        check a member's settings and show their sources; for
+                application configuration, use rosterctl config
   version       print version information
 
+Maintenance and etcd tools:
+  snapshot      verify a backup, or restore the whole store from it to a new
+                data directory
+  recover       check a stopped member's data directory, or recover from a lost
+                write-ahead log
+  convert       convert an etcd data directory
+  gateway       forward TCP connections to cluster members
+  grpc-proxy    run an etcd API proxy that caches reads and coalesces watches
+                and lease renewals
+
 Run roster COMMAND --help to list a command's flags.
+
+${TUTORIAL_HELP}
 `;
 
 export const DEV_HELP = `usage: roster dev

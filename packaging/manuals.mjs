@@ -10,11 +10,13 @@ import { promisify } from 'node:util';
 import {
   buildFullProgram,
   Context,
+  formatOverview,
   generateCompletion,
   listApis,
   ROSTER_GROUPS,
   renderCompletionScript,
   SHELLS,
+  TUTORIAL_HELP,
   V3_GROUPS,
 } from '../dist/packaging/commands.js';
 import { copyDeclarations } from './commonjs-types.mjs';
@@ -100,14 +102,17 @@ for (const [name, content] of files) {
 
 /** Formats a single page with the usage, description and flags of every command. */
 async function formatRosterctlPage() {
-  const program = await buildFullProgram([...V3_GROUPS, ...ROSTER_GROUPS], context);
+  const groups = [...V3_GROUPS, ...ROSTER_GROUPS];
+  const program = await buildFullProgram(groups, context);
   const listLeafCommands = (command) =>
     command.commands.length === 0 ? [command] : command.commands.flatMap(listLeafCommands);
+  const [, flags] = /^Options:\n(.*?)\n\n/ms.exec(program.helpInformation());
+  const overview = formatOverview(groups, program.createHelp());
   const head = formatManPage({
     name: 'rosterctl',
     summary: program.description(),
     version,
-    help: `Usage: rosterctl [flags] COMMAND [flags]\n\nGlobal flags:\n${program.helpInformation().split(/^Options:\n/m)[1]}`,
+    help: `Usage: rosterctl [flags] COMMAND [flags]\n\n${overview}\n\n${TUTORIAL_HELP}\n\nGlobal flags:\n${flags}`,
     others: [],
   });
   const sections = program.commands.flatMap(listLeafCommands).flatMap((command) => {

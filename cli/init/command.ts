@@ -23,6 +23,10 @@ prints the command to start it. To create a cluster, run this on each member:
 With --tls, a new cluster starts with authentication enabled, and root logs in
 by certificate. To add a member to a running cluster, use roster join.
 
+The agent (roster registrator) registers this host's services. The renderer
+(roster confd) keeps configuration files up to date, and with --proxy makes this
+host a load balancer. To enroll either with a join token, pass --join-file.
+
 With --acme-email, a new --proxy also gets --https-redirect.
 
 Flags for all services:

@@ -274,8 +274,8 @@ export function formatUsage(): string {
   return `usage: roster confd [flags]
        roster confd status --listen ADDRESS   show a running renderer's status
 
-Renders the templates defined in conf.d/*.toml or by --template whenever their
-keys change.
+Runs the renderer, which renders the templates defined in conf.d/*.toml or by
+--template whenever their keys change. With --proxy, runs a load balancer.
 
 ${sections.join('\n')}
 Flags can also be set in confd.toml or as environment variables, such as

@@ -27,7 +27,10 @@ export const V3_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../etcdctl/v3/lease.ts')).addLeaseCommands,
   },
   {
-    commands: { member: 'Lists, adds, removes, updates and promotes members' },
+    commands: {
+      member:
+        'Lists, adds, removes, updates and promotes cluster members; roster join adds and starts a member in one step',
+    },
     load: async () => (await import('../etcdctl/v3/member.ts')).addMemberCommands,
   },
   {
@@ -46,7 +49,7 @@ export const V3_GROUPS: readonly CommandGroup[] = [
   },
   {
     commands: {
-      snapshot: 'Saves, verifies and restores member snapshots',
+      snapshot: 'Saves or verifies a snapshot, or restores the whole store from a backup to a new data directory',
       hashkv: 'Prints the KV history hash of a snapshot file',
     },
     load: async () => (await import('../etcdctl/v3/snapshot.ts')).addSnapshotCommands,
@@ -71,7 +74,7 @@ export const V3_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../etcdctl/v3/role.ts')).addRoleCommands,
   },
   {
-    commands: { check: 'Checks cluster performance and memory usage' },
+    commands: { check: 'Benchmarks cluster performance and memory usage' },
     load: async () => (await import('../etcdctl/v3/check.ts')).addCheckCommands,
   },
   {
@@ -95,7 +98,7 @@ export const V3_GROUPS: readonly CommandGroup[] = [
 /** Roster-specific commands with no etcdctl equivalent. */
 export const ROSTER_GROUPS: readonly CommandGroup[] = [
   {
-    commands: { history: 'Shows the change history of a key or prefix' },
+    commands: { history: 'Shows who changed a key or prefix, when and why' },
     load: async () => (await import('../commands/history/history.ts')).addHistoryCommand,
   },
   {
@@ -103,12 +106,15 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/du/du.ts')).addDuCommand,
   },
   {
-    commands: { diff: 'Compares a prefix with another prefix, an earlier revision or a directory' },
+    commands: { diff: 'Compares a prefix with a directory, revision or another prefix' },
     load: async () => (await import('../commands/apply/diff.ts')).addDiffCommand,
     failure: 2,
   },
   {
-    commands: { restore: 'Restores a key or prefix to an earlier revision or time' },
+    commands: {
+      restore:
+        'Undoes changes to a key or prefix, back to a revision or time; for releases use config rollback, for backups snapshot restore',
+    },
     load: async () => (await import('../commands/restore/restore.ts')).addRestoreCommand,
   },
   {
@@ -125,11 +131,14 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     failure: 1,
   },
   {
-    commands: { config: 'Manages configuration releases, schemas and secrets' },
+    commands: {
+      config:
+        'Publishes, promotes and rolls back application configuration releases; shows rollouts; manages schemas and encrypts secrets',
+    },
     load: async () => (await import('../commands/config/command.ts')).addConfigCommand,
   },
   {
-    commands: { backup: 'Saves verified snapshots to a directory and prunes old ones' },
+    commands: { backup: 'Backs up the store to a directory, once or on a schedule' },
     load: async () => (await import('../commands/backup/command.ts')).addBackupCommand,
   },
   {
@@ -137,24 +146,29 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/diagnose/top.ts')).addTopCommand,
   },
   {
-    commands: { service: 'Lists, drains and waits for the instances of services' },
+    commands: { service: 'Lists services and their health; drains and resumes instances' },
     load: async () => (await import('../commands/services/command.ts')).addServiceCommand,
   },
   {
-    commands: { node: 'Lists, drains and resumes the hosts of agents and renderers' },
+    commands: { node: 'Lists, drains, resumes and revokes hosts (agents and renderers)' },
     load: async () => (await import('../commands/services/node-command.ts')).addNodeCommand,
   },
   {
-    commands: { route: 'Lists the routes that services declare' },
+    commands: { route: 'Lists load balancer routes with their services and status' },
     load: async () => (await import('../commands/services/route-command.ts')).addRouteCommand,
   },
   {
-    commands: { certificate: 'Imports, lists and deletes the certificates of load balancers' },
+    commands: {
+      certificate:
+        'Lists the HTTPS certificates of load balancers with their expiry and status; imports and deletes certificates',
+    },
     load: async () => (await import('../commands/certificates/command.ts')).addCertificateCommand,
     yieldsAbbreviations: true,
   },
   {
-    commands: { failing: 'Lists failing services and files with their errors' },
+    commands: {
+      failing: 'Shows why services, routes (502, 503), rendered files, rollouts or certificates are failing',
+    },
     load: async () => (await import('../commands/diagnose/failing.ts')).addFailingCommand,
   },
   {
@@ -162,7 +176,10 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/diagnose/doctor.ts')).addDoctorCommand,
   },
   {
-    commands: { token: 'Creates, lists and revokes tokens' },
+    commands: {
+      token:
+        'Creates, lists and revokes API tokens, and the join tokens with which agents and renderers enroll (see roster init)',
+    },
     load: async () => (await import('../commands/tokens/command.ts')).addTokenCommands,
     yieldsAbbreviations: true,
   },
@@ -170,7 +187,7 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     commands: {
       login: 'Logs in to a cluster and saves it as the current context',
       logout: 'Removes the credential from the current context',
-      context: 'Lists, selects and deletes saved contexts',
+      context: 'Lists, selects and deletes saved clusters (contexts)',
     },
     load: async () => (await import('../commands/contexts/command.ts')).addContextCommands,
     managesContexts: true,

@@ -1,6 +1,6 @@
 /**
  * Builds the commander program for one invocation: the global flags, the fully loaded group for the selected command,
- * and name-only stubs for all other commands. Also formats the help output.
+ * and name-only stubs for all other commands.
  */
 import { Command } from 'commander';
 import type { Context } from '../context/context.ts';
@@ -8,6 +8,7 @@ import { normalizeArgs } from '../input/arguments.ts';
 import { assertTextArgs } from '../input/raw-input.ts';
 import type { ApiSelection, CommandGroup } from './command-group.ts';
 import { createGlobalOptions, readGlobals } from './globals.ts';
+import { formatTopLevelHelp } from './help.ts';
 
 export interface Program {
   program: Command;
@@ -23,6 +24,10 @@ export async function buildProgram(selection: ApiSelection, context: Context): P
   for (const other of selection.groups) {
     if (other === group) (await other.load())(program, context);
     else for (const [name, text] of Object.entries(other.commands)) program.command(name).description(text);
+  }
+  // Set last, because subcommands inherit the help configuration when they are created.
+  if (selection.generation === 3) {
+    program.configureHelp({ formatHelp: (_, helper) => formatTopLevelHelp(program, selection.groups, helper) });
   }
   return { program, normalizedArgs: normalizeArgs(program, selection.args) };
 }
@@ -67,26 +72,10 @@ async function addGlobals(
     return;
   }
   for (const option of createGlobalOptions()) program.addOption(option.hideHelp());
-  program.addHelpText('after', formatHelpFooter);
   program.hook('preAction', async (_, action) => {
     const usesContext = group?.offline !== true && group?.managesContexts !== true;
     context.globals = await readGlobals(program, context, action, usesContext);
     if (context.globals.debug) context.warn(`endpoints: ${context.globals.endpoints.join(', ')}`);
     if (group?.offline !== true) await context.loadClient();
   });
-}
-
-/** Subcommand help gets only the hint about global flags; top-level help also gets examples. */
-function formatHelpFooter({ command }: { command: Command }): string {
-  if (command.parent !== null) return '\nRun "rosterctl options" to list the global flags.';
-  return `
-Run "rosterctl options" to list the global flags.
-Run "rosterctl --api 2 --help" to list the etcd v2 commands (set, ls, mk, ...).
-
-Examples:
-  $ rosterctl put /app/port 8080
-  $ rosterctl get /app/ --prefix --keys-only
-  $ rosterctl watch /app/ --prefix -- sh -c 'echo $ETCD_WATCH_KEY'
-  $ rosterctl --endpoints a:2379,b:2379,c:2379 endpoint status -w table
-  $ rosterctl doctor`;
 }

@@ -40,7 +40,8 @@ configuration cannot be loaded. After a change, instances restart in turn. If
 the command fails with the new values, it returns to the previous ones and the
 rollout halts. Without --port or a check, it is healthy while it runs.
 
-To also register the command as a service, use roster registrator exec --config.
+To also register the command as a service, run it under the agent with
+roster registrator exec --config.
 
 Example:
   $ roster exec --config /config/shared/ /config/web/ -- python3 app.py`;

@@ -55,7 +55,9 @@ and -retry-interval have no effect because the agent always renews and retries.`
 export function createRegistratorCommand(context: AgentCliContext, done: (status: number) => void): Command {
   const env = context.env ?? takeEnvironment();
   const command = new Command('roster registrator')
-    .description('register services from Docker containers, Kubernetes, service files or a wrapped command')
+    .description(
+      'run the agent, which registers services from Docker containers, Kubernetes, service files or a wrapped command',
+    )
     .addHelpText('after', GLIDERLABS_HELP)
     .enablePositionalOptions();
   redirectCommandOutput(command, context);
@@ -68,7 +70,9 @@ export function createRegistratorCommand(context: AgentCliContext, done: (status
     },
   );
   const exec = new Command('exec')
-    .description('run a command as a service: register it once it is listening and drain it before it stops')
+    .description(
+      'run a command as a service under the agent: register it once it is listening and drain it before it stops',
+    )
     .passThroughOptions()
     .argument('<command...>', 'the command and its arguments, after --');
   redirectCommandOutput(exec, context);
@@ -79,7 +83,7 @@ export function createRegistratorCommand(context: AgentCliContext, done: (status
   );
   const explain = new Command('explain')
     .description(
-      'show why a container or Kubernetes Service is or is not registered, and which setting determined each value',
+      'show why the agent does or does not register a container or Kubernetes Service, and which setting determined each value',
     )
     .argument('<container>', 'container name or ID, or NAMESPACE/SERVICE with --kubernetes');
   redirectCommandOutput(explain, context);
@@ -89,7 +93,7 @@ export function createRegistratorCommand(context: AgentCliContext, done: (status
     },
   );
   const validate = new Command('validate')
-    .description('list the service definitions and Consul settings that will not work')
+    .description('list the service definitions and Consul settings that will not work with the agent')
     .argument('<path>', 'directory or file, such as /etc/consul.d')
     .addOption(createFilesFormatOption())
     .action(async (path: string, flags: Pick<AgentFlags, 'filesFormat'>, self: Command) => {

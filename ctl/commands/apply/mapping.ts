@@ -37,7 +37,10 @@ export function addMappingFlags(command: Command): Command {
     .option('--lossless', 'create one key per setting in YAML, JSON, TOML, .properties and .env files')
     .option('--spring', 'import a Spring Cloud Config repository with its applications and profiles')
     .addOption(profiles.argParser((text) => text.split(',').map((name) => name.trim())))
-    .option('--flatten', "like --lossless, but with confd's lossy rules, for YAML, JSON and TOML files")
+    .option(
+      '--flatten',
+      "like --lossless, but with the renderer's (confd's) lossy rules, for YAML, JSON and TOML files",
+    )
     .option('--trim', 'strip the trailing newline from single-line files');
   return addDirectoryFlags(command);
 }

@@ -413,7 +413,8 @@ describe('rosterctl help and completion', () => {
     const checkHelp = async (...path: string[]) => {
       const { stdout } = await rosterctl([...path, '--help']);
       overlongLines.push(...stdout.split('\n').filter((line) => line.length > 80));
-      const [, commands = ''] = /^Commands:\n((?: .*\n)*)/m.exec(stdout) ?? [];
+      // The top-level help lists its commands under several headings.
+      const commands = path.length === 2 ? stdout : (/^Commands:\n((?: .*\n)*)/m.exec(stdout)?.[1] ?? '');
       for (const [, name] of commands.matchAll(/^ {2}([a-z][\w-]*)/gm))
         if (name !== 'help') await checkHelp(...path, name!);
     };

@@ -52,7 +52,9 @@ export function parseFlags(help: string): string[] {
 
 /** Returns the name and aliases of each subcommand that has its own help. */
 function parseSubcommands(command: string, help: string): string[][] {
-  const section = command === 'roster' ? help : (/^Commands:\n(.*?)(?:\n\n|$(?!\n))/ms.exec(help)?.[1] ?? '');
+  // The top-level help of roster has no Commands heading, and neither has that of rosterctl since 0.5.0.
+  const isTopLevel = command === 'roster' || command === 'rosterctl';
+  const section = /^Commands:\n(.*?)(?:\n\n|$(?!\n))/ms.exec(help)?.[1] ?? (isTopLevel ? help : '');
   return [...section.matchAll(/^ {2}([a-z][\w|-]*)/gm)]
     .map(([, names]) => names!.split('|'))
     .filter(([name]) => name !== 'help');
