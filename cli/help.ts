@@ -1,5 +1,5 @@
 /** Help text for `roster` itself and for `roster dev`, whose module is too large to load for it. */
-import { TUTORIAL_HELP } from '../lib/cli/tutorial.ts';
+import { TUTORIAL_HELP } from '../server/config/tutorial.ts';
 
 /** The man pages, completions and reference take each indented line that starts with a word for a command. */
 export const ROSTER_HELP = `usage: roster COMMAND [flags]

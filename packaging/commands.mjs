@@ -8,4 +8,4 @@ export { renderCompletionScript, SHELLS } from '../ctl/cli/completion-scripts.ts
 export { formatOverview } from '../ctl/cli/help.ts';
 export { buildFullProgram } from '../ctl/cli/program.ts';
 export { Context } from '../ctl/context/context.ts';
-export { TUTORIAL_HELP } from '../lib/cli/tutorial.ts';
+export { TUTORIAL_HELP } from '../server/config/tutorial.ts';

@@ -1,6 +1,6 @@
 /** The top-level help for API 3. Uses only the catalog's descriptions, so that it loads no command module. */
 import type { Command, Help } from 'commander';
-import { TUTORIAL_HELP } from '../../lib/cli/tutorial.ts';
+import { TUTORIAL_HELP } from '../../server/config/tutorial.ts';
 import type { CommandGroup } from './command-group.ts';
 
 /** Command names by heading, starting with the tasks that most users need. */
