@@ -19,7 +19,8 @@ import type { SourceContext } from '../definitions/source-context.ts';
 import type { Service, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import type { Source } from '../sources/source.ts';
-import { type AgentOptions, type AgentStore, findOwnAddress, startAgent } from './agent.ts';
+import { type AgentOptions, type AgentStore, startAgent } from './agent.ts';
+import { findOwnAddress } from './agent-options.ts';
 import { OverrideWatch } from './overrides.ts';
 
 /** How long to wait for the store before forwarding a stop signal. */

@@ -12,7 +12,7 @@ import { DockerEngine, EngineError, parseEngineAddress } from '../../lib/docker/
 import type { Environment } from '../../lib/flags/environment.ts';
 import { silentLogger } from '../../lib/log/log.ts';
 import { hostAddresses } from '../address/host.ts';
-import { resolveContainerOptions } from '../agent/agent.ts';
+import { resolveContainerOptions } from '../agent/agent-options.ts';
 import { explainContainer } from '../explain/container.ts';
 import { fetchLiveStates } from '../explain/live-states.ts';
 import { isInContainerNetwork } from '../sources/docker/agent-container.ts';

@@ -57,7 +57,7 @@ ip route add default via 192.0.2.1 metric 100`;
     const load = (path: string): string => `await import('${new URL(`../../../dist/${path}.js`, import.meta.url)}')`;
     const program = `
       const { execSync } = await import('node:child_process');
-      const { gatherServices } = ${load('registrator/agent/agent')};
+      const { gatherServices } = ${load('registrator/agent/service-collector')};
       const { createApiSources } = ${load('registrator/sources/api/sources')};
       const { silentLogger } = ${load('lib/log/log')};
       const api = createApiSources(undefined, false);

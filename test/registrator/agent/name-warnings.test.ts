@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { gatherServices } from '../../../registrator/agent/agent.ts';
+import { gatherServices } from '../../../registrator/agent/service-collector.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';

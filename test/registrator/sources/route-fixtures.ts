@@ -2,7 +2,7 @@
 import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../health-checks/resolver.ts';
 import type { ContainerInspect } from '../../../lib/docker/engine.ts';
-import { resolveContainerOptions } from '../../../registrator/agent/agent.ts';
+import { resolveContainerOptions } from '../../../registrator/agent/agent-options.ts';
 import { type ContainerReport, evaluateContainer } from '../../../registrator/sources/docker/services.ts';
 import { SERVICES, SLICES } from '../../../registrator/sources/kubernetes/api/resources.ts';
 import { evaluateService, type ServiceOutcome } from '../../../registrator/sources/kubernetes/instances.ts';
