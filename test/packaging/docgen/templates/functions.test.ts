@@ -9,7 +9,7 @@ import { ServiceReader } from '../../../../confd/services/service-reader.ts';
 import { consulVariants } from '../../../../confd/templates/go/consul-helpers.ts';
 import { DIALECTS } from '../../../../confd/templates/go/dialects.ts';
 import type { NameLookups } from '../../../../confd/templates/go/render-context.ts';
-import { listHelperNames } from '../../../../confd/templates/handlebars.ts';
+import { listHelperNames } from '../../../../confd/templates/handlebars-environment.ts';
 import { compileTemplate } from '../../../../confd/templates/template-engine.ts';
 import { METHODS } from '../../../../lib/go-template/scratch.ts';
 import { silentLogger } from '../../../../lib/log/log.ts';
