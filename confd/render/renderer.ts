@@ -4,55 +4,31 @@
  */
 
 import { existsSync } from 'node:fs';
-import { relative } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { describeStaleReaders } from '../../client/mirror/report.ts';
 import { Backoff, sleep } from '../../lib/async/wait.ts';
-import { isMountInternal } from '../../lib/files/settled.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { startOrphanReaper } from '../../lib/process/orphans.ts';
-import type { PublishedTemplate } from '../../model/renderer-report.ts';
-import type { RendererHooks } from '../events.ts';
-import { DependencyIndex } from '../keys/dependency-index.ts';
 import type { KeyOrigin, KeySource } from '../keys/key-source.ts';
-import type { Change } from '../keys/key-tree.ts';
 import { Mirror } from '../keys/mirror.ts';
-import type { PrefixMode } from '../keys/scope.ts';
-import type { SecretKeyFile } from '../keys/secret-key-file.ts';
-import { isProxyTarget, resolveIncludeDir } from '../proxies/proxy-template.ts';
-import { expandActionPlaceholders } from '../reload/reload-action.ts';
-import type { ChildExit } from '../reload/supervised-child.ts';
-import { SupervisedChildren } from '../reload/supervised-children.ts';
-import {
-  type DirectoryWarning,
-  loadResources,
-  type ProxyFlag,
-  resolveResourceDir,
-  resolveTemplateDir,
-  watchDirectories,
-} from '../resources/conf-directory.ts';
-import { findRolloutBypassingEdit } from '../resources/paced-edits.ts';
-import type { TemplateFlag } from '../resources/template-flag.ts';
-import type { Resource, TemplateResource } from '../resources/template-resource.ts';
+import { watchDirectories } from '../resources/conf-directory.ts';
+import type { TemplateResource } from '../resources/template-resource.ts';
 import type { CertificateStatus } from '../routes/https/site-certificates.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { toDependencyKey } from '../services/service-reader.ts';
 import { StagedFileCleaner } from '../targets/stale-stages.ts';
-import { TemplateCache } from '../templates/template-cache.ts';
 import type { CountedProxy } from '../traffic/traffic-monitor.ts';
-import { AcceptedTemplates } from './accepted-templates.ts';
+import { ActiveResources, type GroupedResource } from './active-resources.ts';
 import { AppliedServices } from './applied-services.ts';
 import { KeyDiscovery } from './key-discovery.ts';
-import type { RolloutStore } from './pacing.ts';
-import { withFileErrors } from './publication.ts';
-import { type Progress, ReleaseReports } from './release-reports.ts';
-import { DEFAULT_TIMING, type GroupSettings, ReloadGroup, type Timing } from './reload-group.ts';
-import type { ResourceSet } from './resource-set.ts';
+import { DEFAULT_TIMING, type GroupSettings } from './reload-group.ts';
+import type { RendererOptions } from './renderer-options.ts';
+import { ResourceDefinitions } from './resource-definitions.ts';
 import { ConcurrencyLimiter } from './slots.ts';
-import type { KeyReader, UnitStatus } from './unit-types.ts';
+import { TemplateReporter } from './template-reporter.ts';
+import type { UnitStatus } from './unit-types.ts';
 
 /** Maximum number of targets that are compared, checked and swapped concurrently. */
 export const APPLY_CONCURRENCY_MAX = 16;
@@ -62,59 +38,6 @@ export const RELOAD_CONCURRENCY_MAX = 16;
 const DEFINITIONS_WAIT_MS = 50;
 /** Interval for checking whether the first renders are complete. */
 const READY_CHECK_MS = 50;
-
-export interface RendererOptions {
-  /** Directory that contains `conf.d/` and `templates/`, if any. */
-  confDir: string | undefined;
-  /** Templates without a resource file. */
-  templates?: readonly TemplateFlag[];
-  /** The resource of `--proxy`, which takes the place of `conf.d/`. */
-  proxy?: ProxyFlag | undefined;
-  /** Keeps the last good versions of a proxy's include files. */
-  stateDir?: string;
-  log: Logger;
-  prefix?: string;
-  prefixMode?: PrefixMode;
-  /** Set if keys come from the environment. */
-  environment?: NodeJS.ProcessEnv;
-  noop?: boolean;
-  syncOnly?: boolean;
-  keepStageFile?: boolean;
-  /** Applies a template edit even if it replaces a service with one that has no instances. */
-  allowEmptyServices?: boolean;
-  /** Decrypts encrypted values. If unset, templates receive the ciphertext. */
-  keyFile?: SecretKeyFile | undefined;
-  /** The store that backs `service` and `services`. Defaults to the key origin if that is a client. */
-  services?: ServiceOrigin | undefined;
-  /** Coordinates rollouts for resources with `max_parallel`. If unset, they reload immediately. */
-  rolloutStore?: RolloutStore | undefined;
-  timing?: Partial<Timing>;
-  hooks?: RendererHooks;
-  /** Called once `run` has attempted to render every resource. */
-  onReady?: () => void;
-  /**
-   * Child processes that outlive this renderer; the caller must stop them. By default, children stop with the renderer.
-   */
-  children?: SupervisedChildren;
-  /** Template versions accepted by an earlier renderer in this process. */
-  accepted?: AcceptedTemplates;
-  /** Fires when the process is asked to stop. An in-flight reload then logs that shutdown is waiting for it. */
-  stopping?: AbortSignal;
-  /** Receives the state of all templates whenever it may have changed. */
-  publisher?: StatusPublisher;
-  /** Prints the noop diff. If unset, the diff is discarded. */
-  print?: (text: string) => void;
-  /** If set, receives each target's content, and nothing is compared, written or run. */
-  onOutput?: (dest: string, content: Buffer) => void;
-}
-
-/** Receives the status of the renderer's templates. Implemented in publisher.ts. */
-export interface StatusPublisher {
-  /** Whether the publisher needs the rendered output. */
-  readonly withOutput: boolean;
-  /** `read` returns the current state when it is called. */
-  update(read: () => readonly PublishedTemplate[]): void;
-}
 
 export interface ResourceStatus extends UnitStatus {
   /** Time of the next retry after a failure, in Unix milliseconds. */
@@ -132,26 +55,16 @@ export class Renderer {
   readonly #origin: KeyOrigin;
   readonly #options: RendererOptions;
   readonly #log: Logger;
-  readonly #templates: TemplateCache;
-  readonly #accepted: AcceptedTemplates;
-  readonly #index = new DependencyIndex<KeyReader>();
-  /** Keyed by resource ID. */
-  readonly #resourceSets = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
-  /** The subset of `#resourceSets` that takes part in rollouts. */
-  readonly #rolloutSets = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
-  readonly #groups = new Map<string, ReloadGroup>();
+  readonly #definitions: ResourceDefinitions;
+  readonly #resources: ActiveResources;
+  readonly #reporter: TemplateReporter;
   readonly #applySlots = new ConcurrencyLimiter(APPLY_CONCURRENCY_MAX);
   readonly #reloadSlots = new ConcurrencyLimiter(RELOAD_CONCURRENCY_MAX);
   readonly #staleStages = new StagedFileCleaner();
-  readonly #children: SupervisedChildren;
-  #definitionErrors: readonly { file: string; message: string }[] = [];
-  #warnings: readonly DirectoryWarning[] = [];
-  readonly #pendingCloses = new Set<Promise<void>>();
   #mirror: KeySource | undefined;
   #catalog: ServiceCatalog | undefined;
   #discovery: KeyDiscovery | undefined;
   #appliedServices: AppliedServices | undefined;
-  #reports: ReleaseReports | undefined;
   #groupSettings: GroupSettings | undefined;
   #areResourcesLoaded = false;
   #isOneTime = false;
@@ -163,9 +76,9 @@ export class Renderer {
     this.#origin = origin;
     this.#options = options;
     this.#log = options.log;
-    this.#children = options.children ?? new SupervisedChildren();
-    this.#templates = new TemplateCache(resolveTemplateDir(options.confDir));
-    this.#accepted = options.accepted ?? new AcceptedTemplates();
+    this.#definitions = new ResourceDefinitions(options);
+    this.#resources = new ActiveResources(options);
+    this.#reporter = new TemplateReporter(this.#resources, this.#definitions, options);
   }
 
   /**
@@ -176,20 +89,20 @@ export class Renderer {
     this.#isOneTime = true;
     const mirror = this.#openKeySource(false);
     this.#catalog?.stopRetrying();
-    const stop = () => void this.#closeGroups();
+    const stop = () => void this.#resources.close();
     signal.addEventListener('abort', stop);
     try {
       await this.#loadDefinitions(mirror);
       await mirror.refresh(signal);
-      await Promise.all([...this.#groups.values()].map((group) => group.once()));
+      await this.#resources.runOnce();
       signal.throwIfAborted();
       if (this.#catalog?.failure !== undefined) throw this.#catalog.failure;
       if (this.#discovery?.failure !== undefined) throw this.#discovery.failure;
       const failed = this.status().filter(({ error }) => error !== undefined).length;
-      return failed + this.#definitionErrors.length;
+      return failed + this.#definitions.errors.length;
     } finally {
       signal.removeEventListener('abort', stop);
-      await this.#closeGroups();
+      await this.#resources.close();
       await Promise.all([mirror.close(), this.#catalog?.close()]);
     }
   }
@@ -212,13 +125,11 @@ export class Renderer {
           clearTimeout(timer);
           timer = setTimeout(() => void cycle(false), DEFINITIONS_WAIT_MS);
         },
-        onTemplate: (path) => this.#handleTemplateChange(path),
+        onTemplate: (path) => this.#resources.handleTemplateChange(path),
       },
       this.#log,
     );
-    const unwatchKeyFile = this.#options.keyFile?.watch(() => {
-      for (const group of this.#groups.values()) group.runNow();
-    });
+    const unwatchKeyFile = this.#options.keyFile?.watch(() => this.#resources.runNow());
     try {
       let listed = await cycle(false);
       void this.#awaitFirstRenders(signal);
@@ -236,7 +147,7 @@ export class Renderer {
       clearTimeout(timer);
       await watcher.close();
       await cycles;
-      await this.#closeGroups();
+      await this.#resources.close();
       await Promise.all([mirror.close(), this.#catalog?.close()]);
     }
   }
@@ -246,80 +157,24 @@ export class Renderer {
    */
   #dropUnusedInstances(): void {
     if (this.status().some(({ state }) => state !== 'in sync')) return;
-    this.#catalog?.retain(new Set([...this.#resourceSets.values()].flatMap(({ set }) => set.usedServices)));
+    this.#catalog?.retain(new Set(this.#resources.sets.flatMap((set) => set.usedServices)));
     this.#mirror?.dropUnrequested?.();
   }
 
   async #awaitFirstRenders(signal: AbortSignal): Promise<void> {
-    const isWaiting = ({ set }: { set: ResourceSet }) =>
+    const isWaiting = ({ set }: GroupedResource) =>
       !set.pacing?.isHolding && set.status().some(({ state }) => state === 'waiting');
     // Later resources finish last, so searching from the end usually stops immediately.
-    while (!signal.aborted && [...this.#resourceSets.values()].findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
+    while (!signal.aborted && this.#resources.entries.findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
     if (!signal.aborted) this.#options.onReady?.();
   }
 
   /** Returns the status of every target. */
   status(): ResourceStatus[] {
-    return [...this.#resourceSets.values()].flatMap(({ set, group }) => {
+    return this.#resources.entries.flatMap(({ set, group }) => {
       const retryMs = group.findRetryMs(set);
       return set.status().map((unit) => ({ ...unit, nextRetryMs: unit.error === undefined ? undefined : retryMs }));
     });
-  }
-
-  /** Describes every template for `--publish`. */
-  #describe(): PublishedTemplate[] {
-    const directory = resolveResourceDir(this.#options.confDir ?? '');
-    const templates = [...this.#resourceSets.values()].flatMap((entry) =>
-      this.#listTemplates([entry]).map(
-        ([template, progress]) =>
-          this.#reports?.describe(template, progress, findRunningReleases(entry.set)) ?? template,
-      ),
-    );
-    return withFileErrors(templates, directory, this.#definitionErrors);
-  }
-
-  #listTemplates(entries = [...this.#resourceSets.values()]): [PublishedTemplate, Progress][] {
-    const directory = resolveResourceDir(this.#options.confDir ?? '');
-    return entries.flatMap(({ set, group }) => {
-      const isSettled = group.isSettled(set);
-      const templates = set.describe(directory, group.findRetryMs(set), this.#index);
-      return templates.map((template): [PublishedTemplate, Progress] => {
-        if (isSettled && (set.failed || set.rejection !== undefined)) return [template, 'failed'];
-        const isWaiting = template.state === 'waiting' || set.pacing?.isHolding || set.pacing?.isVerifying;
-        return [template, isSettled && !isWaiting ? 'done' : 'pending'];
-      });
-    });
-  }
-
-  /** Called when a change completes or fails. */
-  #handleSettled(): void {
-    const isCanary = this.#mirror?.releases?.assignments.some(({ canary }) => canary !== undefined);
-    for (const entry of isCanary ? this.#resourceSets.values() : []) {
-      // The reason must not depend on whether the child exited before or after its reload finished.
-      const crash = entry.set.failed ? undefined : entry.set.crash;
-      for (const [template, progress] of this.#listTemplates([entry]))
-        this.#reports?.rejectFailedCanaries({ ...template, error: crash?.message ?? template.error }, progress);
-    }
-    this.#publish();
-  }
-
-  #findSets(members: ReadonlySet<object>): { set: ResourceSet; group: ReloadGroup }[] {
-    return [...this.#resourceSets.values()].filter(({ set }) => members.has(set));
-  }
-
-  #handleCrash(members: ReadonlySet<object>, exit: ChildExit): void {
-    const sets = this.#findSets(members);
-    for (const [template, progress] of this.#listTemplates(sets.filter(({ set }) => !set.isExitByDesign(exit)))) {
-      // While a change is pending, the child still has the previous files.
-      if (progress === 'done')
-        this.#reports?.rejectFailedCanaries({ ...template, error: `exec_cmd exited: ${exit.outcome}` }, 'failed');
-    }
-    for (const { set } of sets) set.recordCrash(exit);
-    this.#publish();
-  }
-
-  #publish(): void {
-    this.#options.publisher?.update(() => this.#describe());
   }
 
   /** Whether the resource files have been read, so that {@link status} is complete. */
@@ -329,7 +184,7 @@ export class Renderer {
 
   /** Invalid resource files. */
   get definitionErrors(): readonly { file: string; message: string }[] {
-    return this.#definitionErrors;
+    return this.#definitions.errors;
   }
 
   get freshness(): Freshness | undefined {
@@ -344,7 +199,7 @@ export class Renderer {
 
   /** The proxies whose requests can be counted. */
   get proxies(): CountedProxy[] {
-    return [...this.#resourceSets.values()].flatMap(({ set }) => set.proxies);
+    return this.#resources.sets.flatMap((set) => set.proxies);
   }
 
   get catalog(): ServiceCatalog | undefined {
@@ -372,7 +227,7 @@ export class Renderer {
       this.#mirror?.freshness?.state === 'stale'
         ? undefined
         : describeStaleReaders({ renderer: this.#catalog?.freshness });
-    const ofResources = [...this.#resourceSets.values()].flatMap(({ set }) => set.troubles);
+    const ofResources = this.#resources.sets.flatMap((set) => set.troubles);
     const problems = [stale, this.#mirror?.trouble, describeHolds(this.#catalogHolds), ...ofResources];
     return problems.filter(Boolean).join('. ') || this.#options.keyFile?.problem;
   }
@@ -384,19 +239,19 @@ export class Renderer {
     const mirror: KeySource =
       typeof origin === 'function' ? origin(this.#log, options) : new Mirror(origin, this.#log, options);
     mirror.onChange((changes, revision) => {
-      this.#handleKeyChanges(changes, revision);
-      if (changes.filter(({ key }) => this.#appliedServices?.recordKeyChange(key)).length > 0) this.#publish();
+      this.#resources.handleKeyChanges(changes, revision);
+      if (changes.filter(({ key }) => this.#appliedServices?.recordKeyChange(key)).length > 0) this.#reporter.publish();
     });
     this.#mirror = mirror;
     this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
     this.#discovery = new KeyDiscovery(mirror, this.#catalog, () => this.#updateScopes(mirror));
     if (this.#options.publisher !== undefined) this.#appliedServices = new AppliedServices(mirror.tree, this.#catalog);
-    mirror.deletedPrefixes?.onChange(() => this.#publish());
+    mirror.deletedPrefixes?.onChange(() => this.#reporter.publish());
     if (mirror.releases !== undefined) {
-      this.#reports = new ReleaseReports(mirror.releases, mirror.deletedPrefixes);
+      this.#reporter.trackReleases(mirror.releases, mirror.deletedPrefixes);
       mirror.releases.onChange(() => {
-        for (const { set, group } of this.#rolloutSets.values()) group.schedule(set);
-        this.#handleSettled();
+        this.#resources.scheduleRollouts();
+        this.#reporter.handleSettled();
       });
     }
     return mirror;
@@ -407,42 +262,12 @@ export class Renderer {
     this.#catalog = new ServiceCatalog(origin, this.#log, {
       onImmediateChange: (name) => this.#appliedServices?.recordServiceChange(name),
       onChange: (names) => {
-        this.#handleKeyChanges(names.map((name) => ({ key: toDependencyKey(name), names: [] })));
-        this.#publish();
+        this.#resources.handleKeyChanges(names.map((name) => ({ key: toDependencyKey(name), names: [] })));
+        this.#reporter.publish();
       },
-      onProbe: () => this.#publish(),
-      onNodeChange: (keys) => this.#handleKeyChanges(keys.map((key) => ({ key, names: [] }))),
+      onProbe: () => this.#reporter.publish(),
+      onNodeChange: (keys) => this.#resources.handleKeyChanges(keys.map((key) => ({ key, names: [] }))),
     });
-  }
-
-  #handleKeyChanges(changes: readonly Change[], revision?: number): void {
-    const affected = new Set<string>();
-    for (const change of changes) {
-      const found = new Set<KeyReader>();
-      this.#index.collectAffectedReaders(change, found);
-      for (const reader of found) {
-        reader.noteChange(change.key);
-        affected.add(reader.resourceId);
-      }
-    }
-    for (const [id, { set }] of this.#rolloutSets)
-      if (changes.some(({ key }) => set.pacing?.covers(key))) affected.add(id);
-    this.#log.debug({ revision, keys: changes.length, resources: affected.size }, 'keys changed');
-    for (const id of affected) {
-      const { set, group } = this.#resourceSets.get(id) ?? {};
-      if (set !== undefined) group?.onKeysChanged(set);
-    }
-  }
-
-  #handleTemplateChange(path: string): void {
-    const affected = this.#templates.invalidate(path);
-    // A mounted ConfigMap replaces all of its files atomically by swapping a symlink.
-    const mounted = isMountInternal(relative(resolveTemplateDir(this.#options.confDir), path));
-    const isAffected = (template: TemplateResource): boolean =>
-      affected.has(template.src) || (isProxyTarget(template) && path.startsWith(resolveIncludeDir(template.src)));
-    for (const { set, group } of this.#resourceSets.values()) {
-      if (mounted || set.resource.templates.some(isAffected)) group.schedule(set);
-    }
   }
 
   /**
@@ -463,7 +288,7 @@ export class Renderer {
       listed = false;
       if (!signal.aborted) this.#log.error({ error: toErrorMessage(error) }, 'cannot list the keys; retrying');
     }
-    if (reconcile) for (const group of this.#groups.values()) group.runNow();
+    if (reconcile) this.#resources.runNow();
     return listed;
   }
 
@@ -471,98 +296,27 @@ export class Renderer {
    * Applies the current definitions in conf.d. If a file has become invalid, its last valid definition stays in use.
    */
   async #loadDefinitions(mirror: KeySource): Promise<void> {
-    const { confDir, templates, proxy, prefix = '', prefixMode = 'replace' } = this.#options;
-    const loaded = await loadResources({
-      confDir,
-      templates,
-      proxy,
-      prefix,
-      prefixMode,
-      isRunning: this.#areResourcesLoaded,
-      preview: this.#options.noop ?? false,
-      environment: this.#options.environment,
-    });
-    const { warnings } = loaded;
-    const deferred = loaded.resources.flatMap(
-      (resource) => findRolloutBypassingEdit(this.#rolloutSets.get(resource.id)?.set.resource, resource) ?? [],
-    );
-    const errors = [...loaded.errors, ...deferred];
-    const resources = loaded.resources.filter((resource) => !deferred.some(({ file }) => file === resource.file));
-    for (const { file, message } of warnings) {
-      const alreadyWarned = this.#warnings.some((earlier) => earlier.file === file && earlier.message === message);
-      if (!alreadyWarned) this.#log.warn({ file }, message);
-    }
-    this.#warnings = warnings;
-    const known = new Set(this.#definitionErrors.map(({ message }) => message));
-    for (const { file, message } of errors) {
-      if (!known.has(message)) this.#log.error({ file, error: message }, 'invalid resource file');
-    }
-    this.#definitionErrors = errors;
-    const unusable = new Set(errors.map(({ file }) => file));
-    const desired = new Map(resources.map((resource) => [resource.id, resource]));
-    const removals: Promise<void>[] = [];
-    for (const [id, { set, group }] of this.#resourceSets) {
-      const resource = desired.get(id);
-      const { file } = set.resource;
-      if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
-      this.#resourceSets.delete(id);
-      this.#rolloutSets.delete(id);
-      removals.push(group.remove(set));
-      this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
-    }
-    const dests = new Set(resources.flatMap((resource) => resource.templates.map(({ dest }) => dest)));
-    await Promise.all([...removals, ...Array.from(this.#groups.values(), (group) => group.handOver(dests))]);
-    const added = resources
-      .filter(({ id }) => !this.#resourceSets.has(id))
-      .map((resource) => this.#add(resource, mirror));
-    for (const [key, group] of this.#groups) {
-      if (group.size > 0) continue;
-      this.#groups.delete(key);
-      this.#trackClose(group.close());
-    }
+    const loaded = await this.#definitions.read(this.#areResourcesLoaded);
+    const resources = this.#definitions.accept(loaded, this.#resources);
+    const unusable = new Set(this.#definitions.errors.map(({ file }) => file));
+    await this.#resources.removeOutdated(resources, unusable);
+    this.#groupSettings ??= this.#buildGroupSettings(mirror);
+    const added = this.#resources.addMissing(resources, this.#groupSettings);
     // A child may belong to one of the invalid files.
-    if (errors.length === 0) this.#trackClose(this.#children.stopOrphans());
-    this.#children.startNewAfter(Promise.all(this.#pendingCloses));
-    const used = [...this.#resourceSets.values()].flatMap(({ set }) => set.resource.templates);
-    this.#templates.retain(new Set(used.map(({ src }) => src)));
-    this.#accepted.retain(new Set(used.map(({ dest }) => dest)));
+    this.#resources.dropUnused({ keepsChildren: unusable.size > 0 });
     this.#updateScopes(mirror);
     this.#areResourcesLoaded = true;
     this.#mayHaveSecrets();
-    this.#publish();
-    if (!mirror.watching) return;
-    // Start new members of a group together, so that they share one reload.
-    const starting = new Map(added.map(({ group }): [ReloadGroup, ResourceSet[]] => [group, []]));
-    for (const { group, set } of added) starting.get(group)!.push(set);
-    for (const [group, members] of starting) group.runNow(members);
+    this.#reporter.publish();
+    if (mirror.watching) this.#resources.start(added);
   }
 
   #updateScopes(mirror: KeySource): void {
-    const sets = [...this.#resourceSets.values()].map(({ set }) => set);
+    const { sets } = this.#resources;
     mirror.setScopes(
       sets.flatMap((set) => set.scopes),
       sets.flatMap((set) => set.singleKeys),
     );
-  }
-
-  #trackClose(closed: Promise<void>): void {
-    const closing = closed.finally(() => this.#pendingCloses.delete(closing));
-    this.#pendingCloses.add(closing);
-  }
-
-  #add(resource: Resource, mirror: KeySource): { set: ResourceSet; group: ReloadGroup } {
-    for (const warning of resource.warnings) this.#log.warn({ file: resource.file }, warning);
-    const { action } = resource.reload;
-    const filled = action && expandActionPlaceholders(action, resource.templates[0]!.dest);
-    const groupKey = filled === undefined ? `alone ${resource.id}` : `reload ${JSON.stringify(filled)}`;
-    this.#groupSettings ??= this.#buildGroupSettings(mirror);
-    const group = this.#groups.get(groupKey) ?? new ReloadGroup(filled, this.#groupSettings);
-    this.#groups.set(groupKey, group);
-    const set = group.add(resource, this.#templates, this.#accepted);
-    const entry = { set, group };
-    this.#resourceSets.set(resource.id, entry);
-    if (set.pacing !== undefined) this.#rolloutSets.set(resource.id, entry);
-    return entry;
   }
 
   /** The built-in proxy templates decrypt nothing, so a key file that serves only for certificates hides no error. */
@@ -571,8 +325,8 @@ export class Renderer {
     const isBuiltIn = ({ proxy, src }: TemplateResource): boolean =>
       proxy !== undefined && (proxy.standalone?.hasConfDir === false || !existsSync(src));
     this.#hasOtherTemplates ||=
-      this.#definitionErrors.length > 0 ||
-      [...this.#resourceSets.values()].some(({ set }) => !set.resource.templates.every(isBuiltIn));
+      this.#definitions.errors.length > 0 ||
+      this.#resources.sets.some((set) => !set.resource.templates.every(isBuiltIn));
     return this.#hasOtherTemplates;
   }
 
@@ -605,28 +359,17 @@ export class Renderer {
       ...(onOutput === undefined ? {} : { onOutput }),
       log: this.#log,
       mirror,
-      index: this.#index,
+      index: this.#resources.index,
       discovery: this.#discovery!,
       timing: { ...DEFAULT_TIMING, ...this.#options.timing },
       applySlots: this.#applySlots,
       reloadSlots: this.#reloadSlots,
-      children: this.#children,
+      children: this.#resources.children,
       stopping: this.#options.stopping,
-      onSettled: () => this.#handleSettled(),
-      onCrash: (members, exit) => this.#handleCrash(members, exit),
+      onSettled: () => this.#reporter.handleSettled(),
+      onCrash: (members, exit) => this.#reporter.handleCrash(members, exit),
       isOneTime: this.#isOneTime,
       rolloutStore: this.#options.rolloutStore,
     };
   }
-
-  async #closeGroups(): Promise<void> {
-    await Promise.all([...[...this.#groups.values()].map((group) => group.close(true)), ...this.#pendingCloses]);
-    if (this.#options.children === undefined) await this.#children.stopOrphans();
-  }
-}
-
-/** Returns the releases that the service is running, if they differ from the last render's. */
-function findRunningReleases({ crash, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
-  if (crash !== undefined) return {};
-  return pacing?.heldReleases;
 }

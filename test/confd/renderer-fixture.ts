@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import type { FailureEvent, ReloadEvent, RenderEvent } from '../../confd/events.ts';
-import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';
+import { Renderer } from '../../confd/render/renderer.ts';
+import type { RendererOptions } from '../../confd/render/renderer-options.ts';
 import { silentLogger } from '../../lib/log/log.ts';
 import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 

@@ -6,7 +6,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Client } from '../../../client/etcd/client.ts';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { CHANGED_KEYS_MAX, type FailureEvent, type ReloadEvent, type RenderEvent } from '../../../confd/events.ts';
-import { Renderer, type RendererOptions } from '../../../confd/render/renderer.ts';
+import { Renderer } from '../../../confd/render/renderer.ts';
+import type { RendererOptions } from '../../../confd/render/renderer-options.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { scaleRuns } from '../../support/tier.ts';

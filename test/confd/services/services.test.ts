@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { createCatalogFileStorage } from '../../../client/catalog/catalog-storage.ts';
 import type { Client } from '../../../client/etcd/client.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
-import type { RendererOptions } from '../../../confd/render/renderer.ts';
+import type { RendererOptions } from '../../../confd/render/renderer-options.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import { computeRenderedState } from '../../../model/fleet/rendered.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';

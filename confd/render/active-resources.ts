@@ -1,0 +1,177 @@
+/** Keeps the running resources in their reload groups, and passes key and template changes to those affected. */
+
+import { relative } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { isMountInternal } from '../../lib/files/settled.ts';
+import type { Logger } from '../../lib/log/log.ts';
+import { DependencyIndex } from '../keys/dependency-index.ts';
+import type { Change } from '../keys/key-tree.ts';
+import { isProxyTarget, resolveIncludeDir } from '../proxies/proxy-template.ts';
+import { expandActionPlaceholders } from '../reload/reload-action.ts';
+import { SupervisedChildren } from '../reload/supervised-children.ts';
+import { resolveTemplateDir } from '../resources/conf-directory.ts';
+import type { Resource, TemplateResource } from '../resources/template-resource.ts';
+import { TemplateCache } from '../templates/template-cache.ts';
+import { AcceptedTemplates } from './accepted-templates.ts';
+import { type GroupSettings, ReloadGroup } from './reload-group.ts';
+import type { RendererOptions } from './renderer-options.ts';
+import type { ResourceSet } from './resource-set.ts';
+import type { KeyReader } from './unit-types.ts';
+
+export interface GroupedResource {
+  readonly set: ResourceSet;
+  readonly group: ReloadGroup;
+}
+
+export class ActiveResources {
+  /** The keys that each target has read. */
+  readonly index = new DependencyIndex<KeyReader>();
+  readonly children: SupervisedChildren;
+  readonly #ownsChildren: boolean;
+  readonly #log: Logger;
+  readonly #templateDir: string;
+  readonly #templates: TemplateCache;
+  readonly #accepted: AcceptedTemplates;
+  /** Keyed by resource ID. */
+  readonly #resourceSets = new Map<string, GroupedResource>();
+  /** The subset of `#resourceSets` that takes part in rollouts. */
+  readonly #rolloutSets = new Map<string, GroupedResource>();
+  readonly #groups = new Map<string, ReloadGroup>();
+  readonly #pendingCloses = new Set<Promise<void>>();
+
+  constructor(options: Pick<RendererOptions, 'confDir' | 'log' | 'children' | 'accepted'>) {
+    this.#log = options.log;
+    this.children = options.children ?? new SupervisedChildren();
+    this.#ownsChildren = options.children === undefined;
+    this.#templateDir = resolveTemplateDir(options.confDir);
+    this.#templates = new TemplateCache(this.#templateDir);
+    this.#accepted = options.accepted ?? new AcceptedTemplates();
+  }
+
+  /** In the order in which they were added. */
+  get entries(): GroupedResource[] {
+    return [...this.#resourceSets.values()];
+  }
+
+  get sets(): ResourceSet[] {
+    return this.entries.map(({ set }) => set);
+  }
+
+  /** Returns the definition in use, if the resource takes part in rollouts. */
+  findRolloutResource(id: string): Resource | undefined {
+    return this.#rolloutSets.get(id)?.set.resource;
+  }
+
+  /**
+   * Removes the resources that differ from `resources` or are missing from it, and resolves once their files have been
+   * handed over. A resource whose file is in `unusable` keeps its last valid definition.
+   */
+  removeOutdated(resources: readonly Resource[], unusable: ReadonlySet<string>): Promise<unknown> {
+    const desired = new Map(resources.map((resource) => [resource.id, resource]));
+    const removals: Promise<void>[] = [];
+    for (const [id, { set, group }] of this.#resourceSets) {
+      const resource = desired.get(id);
+      const { file } = set.resource;
+      if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
+      this.#resourceSets.delete(id);
+      this.#rolloutSets.delete(id);
+      removals.push(group.remove(set));
+      this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
+    }
+    const dests = new Set(resources.flatMap((resource) => resource.templates.map(({ dest }) => dest)));
+    return Promise.all([...removals, ...Array.from(this.#groups.values(), (group) => group.handOver(dests))]);
+  }
+
+  /** Adds the resources that are not running yet, and returns them without starting a render. */
+  addMissing(resources: readonly Resource[], settings: GroupSettings): GroupedResource[] {
+    return resources.filter(({ id }) => !this.#resourceSets.has(id)).map((resource) => this.#add(resource, settings));
+  }
+
+  #add(resource: Resource, settings: GroupSettings): GroupedResource {
+    for (const warning of resource.warnings) this.#log.warn({ file: resource.file }, warning);
+    const { action } = resource.reload;
+    const filled = action && expandActionPlaceholders(action, resource.templates[0]!.dest);
+    const groupKey = filled === undefined ? `alone ${resource.id}` : `reload ${JSON.stringify(filled)}`;
+    const group = this.#groups.get(groupKey) ?? new ReloadGroup(filled, settings);
+    this.#groups.set(groupKey, group);
+    const set = group.add(resource, this.#templates, this.#accepted);
+    const entry = { set, group };
+    this.#resourceSets.set(resource.id, entry);
+    if (set.pacing !== undefined) this.#rolloutSets.set(resource.id, entry);
+    return entry;
+  }
+
+  /** Closes the groups, stops the children and drops the templates that no resource uses anymore. */
+  dropUnused({ keepsChildren }: { keepsChildren: boolean }): void {
+    for (const [key, group] of this.#groups) {
+      if (group.size > 0) continue;
+      this.#groups.delete(key);
+      this.#trackClose(group.close());
+    }
+    if (!keepsChildren) this.#trackClose(this.children.stopOrphans());
+    this.children.startNewAfter(Promise.all(this.#pendingCloses));
+    const used = this.sets.flatMap((set) => set.resource.templates);
+    this.#templates.retain(new Set(used.map(({ src }) => src)));
+    this.#accepted.retain(new Set(used.map(({ dest }) => dest)));
+  }
+
+  #trackClose(closed: Promise<void>): void {
+    const closing = closed.finally(() => this.#pendingCloses.delete(closing));
+    this.#pendingCloses.add(closing);
+  }
+
+  /** Starts the new members of a group together, so that they share one reload. */
+  start(added: readonly GroupedResource[]): void {
+    const starting = new Map(added.map(({ group }): [ReloadGroup, ResourceSet[]] => [group, []]));
+    for (const { group, set } of added) starting.get(group)!.push(set);
+    for (const [group, members] of starting) group.runNow(members);
+  }
+
+  runOnce(): Promise<unknown> {
+    return Promise.all([...this.#groups.values()].map((group) => group.once()));
+  }
+
+  /** Renders every resource and compares its targets with the disk. */
+  runNow(): void {
+    for (const group of this.#groups.values()) group.runNow();
+  }
+
+  scheduleRollouts(): void {
+    for (const { set, group } of this.#rolloutSets.values()) group.schedule(set);
+  }
+
+  handleKeyChanges(changes: readonly Change[], revision?: number): void {
+    const affected = new Set<string>();
+    for (const change of changes) {
+      const found = new Set<KeyReader>();
+      this.index.collectAffectedReaders(change, found);
+      for (const reader of found) {
+        reader.noteChange(change.key);
+        affected.add(reader.resourceId);
+      }
+    }
+    for (const [id, { set }] of this.#rolloutSets)
+      if (changes.some(({ key }) => set.pacing?.covers(key))) affected.add(id);
+    this.#log.debug({ revision, keys: changes.length, resources: affected.size }, 'keys changed');
+    for (const id of affected) {
+      const { set, group } = this.#resourceSets.get(id) ?? {};
+      if (set !== undefined) group?.onKeysChanged(set);
+    }
+  }
+
+  handleTemplateChange(path: string): void {
+    const affected = this.#templates.invalidate(path);
+    // A mounted ConfigMap replaces all of its files atomically by swapping a symlink.
+    const mounted = isMountInternal(relative(this.#templateDir, path));
+    const isAffected = (template: TemplateResource): boolean =>
+      affected.has(template.src) || (isProxyTarget(template) && path.startsWith(resolveIncludeDir(template.src)));
+    for (const { set, group } of this.#resourceSets.values()) {
+      if (mounted || set.resource.templates.some(isAffected)) group.schedule(set);
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...[...this.#groups.values()].map((group) => group.close(true)), ...this.#pendingCloses]);
+    if (this.#ownsChildren) await this.children.stopOrphans();
+  }
+}
