@@ -12,7 +12,7 @@ import { Backoff } from '../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import { formatPublishedKey, type PublishedTemplate } from '../../model/renderer-report.ts';
-import type { StatusPublisher } from '../render/template-reporter.ts';
+import type { StatusPublisher } from '../render/renderer-options.ts';
 import type { TrafficReports } from '../traffic/traffic-reports.ts';
 import { SubscriberReports } from './subscriber-reports.ts';
 

@@ -1,6 +1,7 @@
 /** The options of a renderer. */
 
 import type { Logger } from '../../lib/log/log.ts';
+import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RendererHooks } from '../events.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
@@ -11,7 +12,6 @@ import type { ServiceOrigin } from '../services/service-catalog.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import type { RolloutStore } from './pacing.ts';
 import type { Timing } from './reload-group.ts';
-import type { StatusPublisher } from './template-reporter.ts';
 
 export interface RendererOptions {
   /** Directory that contains `conf.d/` and `templates/`, if any. */
@@ -56,4 +56,12 @@ export interface RendererOptions {
   print?: (text: string) => void;
   /** If set, receives each target's content, and nothing is compared, written or run. */
   onOutput?: (dest: string, content: Buffer) => void;
+}
+
+/** Receives the status of the renderer's templates. Implemented in publisher.ts. */
+export interface StatusPublisher {
+  /** Whether the publisher needs the rendered output. */
+  readonly withOutput: boolean;
+  /** `read` returns the current state when it is called. */
+  update(read: () => readonly PublishedTemplate[]): void;
 }

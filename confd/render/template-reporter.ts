@@ -8,16 +8,9 @@ import { resolveResourceDir } from '../resources/conf-directory.ts';
 import type { ActiveResources, GroupedResource } from './active-resources.ts';
 import { withFileErrors } from './publication.ts';
 import { type Progress, ReleaseReports } from './release-reports.ts';
+import type { RendererOptions, StatusPublisher } from './renderer-options.ts';
 import type { ResourceDefinitions } from './resource-definitions.ts';
 import type { ResourceSet } from './resource-set.ts';
-
-/** Receives the status of the renderer's templates. Implemented in publisher.ts. */
-export interface StatusPublisher {
-  /** Whether the publisher needs the rendered output. */
-  readonly withOutput: boolean;
-  /** `read` returns the current state when it is called. */
-  update(read: () => readonly PublishedTemplate[]): void;
-}
 
 export class TemplateReporter {
   readonly #resources: Pick<ActiveResources, 'entries' | 'index'>;
@@ -30,7 +23,7 @@ export class TemplateReporter {
   constructor(
     resources: Pick<ActiveResources, 'entries' | 'index'>,
     definitions: Pick<ResourceDefinitions, 'errors'>,
-    options: { confDir: string | undefined; publisher?: StatusPublisher },
+    options: Pick<RendererOptions, 'confDir' | 'publisher'>,
   ) {
     this.#resources = resources;
     this.#definitions = definitions;
