@@ -14,6 +14,7 @@ import { retryTransient } from '../kv/retry-transient.ts';
 import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorUpdate, mirror } from '../mirror/mirror.ts';
 import type { Author } from '../options/authorship.ts';
+import { type DeleteChange, diffListing, type GapFlag, type ListedItemFormat } from '../options/key-changes.ts';
 import { type Entry, toEntry } from './entry.ts';
 
 /** Options for `RosterClient.watch`. */
@@ -48,25 +49,8 @@ const checkWatchOptions = createOptionNameCheck<ChangesOptions>({
   onFreshness: 'call',
 });
 
-/** Marks a change that follows missed changes. */
-interface GapFlag {
-  /**
-   * Whether earlier changes to this key may have been missed, because the store compacted them before delivery or was
-   * restored or rebuilt. If true, this change was detected by relisting the keys.
-   */
-  readonly gap: boolean;
-}
-
 /** A change to one key. Changes from the same transaction share a revision. */
-export type Change =
-  | (Entry & GapFlag & { readonly type: 'put' })
-  | (GapFlag & {
-      readonly type: 'delete';
-      readonly key: string;
-      readonly revision: number;
-      /** Present only if the `authors` option is set. */
-      readonly author?: Author;
-    });
+export type Change = (Entry & GapFlag & { readonly type: 'put' }) | DeleteChange;
 
 /** A running watch. Iterate over it with `for await`. Leaving the loop stops the watch. */
 export class Changes implements AsyncIterableIterator<Change> {
@@ -150,6 +134,12 @@ async function* withAuthors(
   }
 }
 
+const KEY_VALUE_FORMAT: ListedItemFormat<KeyValue, Entry> = {
+  getRevision: (kv) => kv.mod_revision,
+  toEntry,
+  decodeKey: byteStringToUtf8,
+};
+
 async function* streamChanges(
   first: Promise<IteratorResult<MirrorUpdate, void>>,
   updates: AsyncGenerator<MirrorUpdate, void, void>,
@@ -167,7 +157,11 @@ async function* streamChanges(
       } else if (known === undefined) {
         known = new Map(value.kvs.map(({ key, mod_revision }) => [key, mod_revision]));
         if (initial) for (const kv of value.kvs) yield { type: 'put', gap: false, ...toEntry(kv) };
-      } else yield* diffListing(known, value);
+      } else {
+        // After a restore or rebuild, the same revision can hold a different value.
+        const listing = { items: value.kvs, revision: value.revision, isReset: value.cause === 'reset' };
+        yield* diffListing(known, listing, KEY_VALUE_FORMAT);
+      }
     }
   } finally {
     onEnd();
@@ -179,24 +173,4 @@ function applyEvent(known: Map<ByteString, number>, deleted: boolean, kv: KeyVal
   else known.set(kv.key, kv.mod_revision);
   if (!deleted) return { type: 'put', gap: false, ...toEntry(kv) };
   return { type: 'delete', gap: false, key: byteStringToUtf8(kv.key), revision: kv.mod_revision };
-}
-
-/** Yields puts in revision order, followed by deletes, whose original revisions are no longer available. */
-function* diffListing(
-  known: Map<ByteString, number>,
-  { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>,
-): Generator<Change, void, void> {
-  // After a restore or rebuild, the same revision can hold a different value.
-  const written = kvs.filter(({ key, mod_revision }) => cause === 'reset' || known.get(key) !== mod_revision);
-  written.sort((a, b) => a.mod_revision - b.mod_revision);
-  for (const kv of written) {
-    known.set(kv.key, kv.mod_revision);
-    yield { type: 'put', gap: true, ...toEntry(kv) };
-  }
-  const present = new Set(kvs.map(({ key }) => key));
-  for (const key of [...known.keys()]) {
-    if (present.has(key)) continue;
-    known.delete(key);
-    yield { type: 'delete', gap: true, key: byteStringToUtf8(key), revision };
-  }
 }

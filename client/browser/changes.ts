@@ -2,7 +2,7 @@
  * A WebSocket watch that resumes from its last position after any interruption. If the missed revisions were compacted,
  * or the store was restored or rebuilt, it relists the keys and yields the differences.
  */
-import type { Author } from '../options/authorship.ts';
+import { type DeleteChange, diffListing, type GapFlag, type ListedItemFormat } from '../options/key-changes.ts';
 import { decodeKey, type Entry, parseAuthorField, toEntry, type WireKeyValue } from './entry.ts';
 import { type HttpTransport, StoreError } from './requests.ts';
 
@@ -18,25 +18,8 @@ export interface WatchOptions {
   signal?: AbortSignal;
 }
 
-/** Marks a change that follows missed changes. */
-interface GapFlag {
-  /**
-   * Whether earlier changes to this key may have been missed, because the store compacted them or was restored or
-   * rebuilt.
-   */
-  readonly gap: boolean;
-}
-
 /** A change to one key. Changes from the same transaction share a revision. */
-export type Change =
-  | (Entry & GapFlag & { readonly type: 'put' })
-  | (GapFlag & {
-      readonly type: 'delete';
-      readonly key: string;
-      readonly revision: number;
-      /** Present only if the `authors` option is set. */
-      readonly author?: Author;
-    });
+export type Change = (Entry & GapFlag & { readonly type: 'put' }) | DeleteChange;
 
 /** All watched entries at a single revision. */
 export interface Listing {
@@ -73,6 +56,12 @@ const BACKOFF_MS_MAX = 5_000;
  */
 export const BUFFERED_MESSAGES_MAX = 1_000;
 
+const ENTRY_FORMAT: ListedItemFormat<Entry, Entry> = {
+  getRevision: (entry) => entry.revision,
+  toEntry: (entry) => entry,
+  decodeKey: (key) => key,
+};
+
 export async function* streamChanges(
   transport: HttpTransport,
   key: string,
@@ -104,7 +93,7 @@ export async function* streamChanges(
     if (isFirst) {
       for (const entry of entries) known.set(entry.key, entry.revision);
       if (initial) for (const entry of entries) yield { type: 'put', gap: false, ...entry };
-    } else yield* diffListing(known, entries, revision);
+    } else yield* diffListing(known, { items: entries, revision }, ENTRY_FORMAT);
     for await (const event of streamEvents(transport, key, watch, revision + 1, isIntact, signal)) {
       if (event.type === 'put') known.set(decodeKey(event), event.modRevision);
       else known.delete(decodeKey(event));
@@ -230,24 +219,4 @@ function sleepWithJitter(ms: number, signal: AbortSignal | undefined): Promise<v
     const timer = setTimeout(done, ms * (0.5 + Math.random() / 2));
     signal?.addEventListener('abort', done);
   });
-}
-
-/** Yields puts in revision order, followed by deletes, whose original revisions are no longer available. */
-function* diffListing(
-  known: Map<string, number>,
-  entries: readonly Entry[],
-  revision: number,
-): Generator<Change, void> {
-  const written = entries.filter((entry) => known.get(entry.key) !== entry.revision);
-  written.sort((a, b) => a.revision - b.revision);
-  for (const entry of written) {
-    known.set(entry.key, entry.revision);
-    yield { type: 'put', gap: true, ...entry };
-  }
-  const present = new Set(entries.map(({ key }) => key));
-  for (const key of [...known.keys()]) {
-    if (present.has(key)) continue;
-    known.delete(key);
-    yield { type: 'delete', gap: true, key, revision };
-  }
 }
