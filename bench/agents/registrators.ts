@@ -67,6 +67,7 @@ export async function benchRegistrators(args: string[]): Promise<void> {
       ...(await measureContainerStarts(agents, containers, count)),
       ...(await measureIdle(agents, Number(values.seconds))),
     ];
+    // Each agent restarts alone and under a new prefix, so that the time covers registering every running container.
     for (const agent of agents) await agent.stop();
     const seconds: number[] = [];
     for (const target of targets) {

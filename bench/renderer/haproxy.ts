@@ -85,10 +85,16 @@ backend web
 {{end}}`;
 }
 
+function describeRequests({ latencyMs, failures }: RequestLoad): string {
+  const at = (p: number) => `${latencyMs.percentile(p).toFixed(1)} ms`;
+  return `${latencyMs.count} requests, ${failures.length} failed; p50 ${at(0.5)}, p99 ${at(0.99)}`;
+}
+
 async function measure(settings: Settings, directory: string, ports: readonly number[]): Promise<void> {
   const { servers, flips, seconds, requests, reload } = settings;
   const port = await steadyPort();
   const socket = `${directory}/admin.sock`;
+  // Flip `i` adds server `i + servers` and deletes server `i`, so the number of servers stays constant.
   const address = (i: number) => `127.0.0.1:${ports[i % ports.length]}`;
   const key = (i: number) => `/svc/s${i % ports.length}`;
   const setup = await RenderSetup.start({
@@ -124,8 +130,7 @@ async function measure(settings: Settings, directory: string, ports: readonly nu
       `  ${((delta.delaySeconds / changes) * 1_000).toFixed(0)} ms from a change until HAProxy used it, on average`,
     );
     console.log(`  ${((delta.cpuSeconds / seconds) * 100).toFixed(0)} % of a core for the renderer`);
-    const at = (p: number) => `${load.latencyMs.percentile(p).toFixed(1)} ms`;
-    console.log(`  ${load.latencyMs.count} requests, ${load.failures.length} failed; p50 ${at(0.5)}, p99 ${at(0.99)}`);
+    console.log(`  ${describeRequests(load)}`);
     console.log('  HAProxy has the servers of the store at the end');
     for (const text of load.failures.slice(0, 5)) console.log(`    ${text}`);
     if (load.failures.length > 0) process.exitCode = 1;

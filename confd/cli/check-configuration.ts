@@ -9,6 +9,7 @@ import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
 import { findRolloutConflict } from '../render/rollout-conflict.ts';
 import { loadResources, type ProxyFlag, resolveTemplateDir } from '../resources/conf-directory.ts';
+import type { TemplateResource } from '../resources/template-resource.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
 import type { Settings } from './settings.ts';
 
@@ -38,21 +39,8 @@ export async function checkConfiguration(
     for (const resource of resources) {
       const { file, warnings, templates: all } = resource;
       notes.push(...warnings.map((warning) => `${file}: ${warning}`));
-      for (const template of all) {
-        const { src, engine } = template;
-        count++;
-        try {
-          const proxyTemplate = isProxyTarget(template) ? new ProxyTemplate(template, templates, CHECKING) : undefined;
-          const compiled = await (proxyTemplate?.load() ?? templates.load(src, engine));
-          problems.push(...(proxyTemplate?.includeProblems ?? []));
-          if (proxyTemplate?.ignoredIncludes !== undefined) notes.push(proxyTemplate.ignoredIncludes);
-          if (compiled.warning !== undefined) notes.push(`${src}: ${compiled.warning}`);
-          const outside = describeLiteralOutsideKeys(template, compiled);
-          if (outside !== undefined) notes.push(`${file}: ${outside}`);
-        } catch (error) {
-          problems.push(`${file}: ${toErrorMessage(error)}`);
-        }
-      }
+      count += all.length;
+      for (const template of all) await checkTemplate(file, template, templates, { problems, notes });
       const conflict = findRolloutConflict(resource, templates);
       if (conflict !== undefined) problems.push(`${file}: ${conflict}`);
     }
@@ -66,4 +54,25 @@ export async function checkConfiguration(
   for (const problem of problems) print(`error: ${problem}\n`);
   if (problems.length === 0) print(`${count} ${count === 1 ? 'template' : 'templates'}: no errors found\n`);
   return problems.length === 0;
+}
+
+/** Compiles one template of the resource in `file`, and appends what it finds to `problems` and `notes`. */
+async function checkTemplate(
+  file: string,
+  template: TemplateResource,
+  templates: TemplateCache,
+  { problems, notes }: { problems: string[]; notes: string[] },
+): Promise<void> {
+  const { src, engine } = template;
+  try {
+    const proxyTemplate = isProxyTarget(template) ? new ProxyTemplate(template, templates, CHECKING) : undefined;
+    const compiled = await (proxyTemplate?.load() ?? templates.load(src, engine));
+    problems.push(...(proxyTemplate?.includeProblems ?? []));
+    if (proxyTemplate?.ignoredIncludes !== undefined) notes.push(proxyTemplate.ignoredIncludes);
+    if (compiled.warning !== undefined) notes.push(`${src}: ${compiled.warning}`);
+    const outside = describeLiteralOutsideKeys(template, compiled);
+    if (outside !== undefined) notes.push(`${file}: ${outside}`);
+  } catch (error) {
+    problems.push(`${file}: ${toErrorMessage(error)}`);
+  }
 }

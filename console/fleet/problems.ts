@@ -188,8 +188,10 @@ export function formatNodeNames(names: readonly string[]): string {
     : `${all.slice(0, NODES_MAX).join(t(', '))} ${t('and {n} more', { n: all.length - NODES_MAX })}`;
 }
 
+type ProblemSummary = Pick<Problem, 'level' | 'since' | 'title' | 'sentence' | 'why'>;
+
 /** Describes the instances that expired, if there are any. */
-function describeExpiry(service: Service): Pick<Problem, 'level' | 'since' | 'title' | 'sentence' | 'why'> | undefined {
+function describeExpiry(service: Service): ProblemSummary | undefined {
   const { name, instances, lost, healthy, total } = service;
   const held = instances.filter(({ state }) => state === 'held');
   if (held.length > 0) {
@@ -254,27 +256,26 @@ function findServiceProblem(service: Service): Problem | undefined {
   const expiry = describeExpiry(service);
   if (expiry !== undefined && (failing.length === 0 || countByState(service, 'held') > 0))
     return { ...common, ...expiry };
-  if (failing.length === 0) {
-    const [error] = instances.flatMap(({ errors }) => errors);
-    if (error === undefined && !instances.some(isFlapping)) return undefined;
-    const sentence = buildPhrase(error ? t('*{name} has an invalid record*') : t('*{name} is flapping*'), { name });
-    const why = error ? describeError(error) : '';
-    return {
-      ...common,
-      level: 'warn',
-      since: undefined,
-      title: toPlainText(sentence),
-      sentence: withPeriod(sentence),
-      why,
-    };
-  }
+  const summary = failing.length === 0 ? describeWarning(service) : describeFailing(service, failing);
+  return summary && { ...common, ...summary };
+}
+
+function describeWarning({ name, instances }: Service): ProblemSummary | undefined {
+  const [error] = instances.flatMap(({ errors }) => errors);
+  if (error === undefined && !instances.some(isFlapping)) return undefined;
+  const sentence = buildPhrase(error ? t('*{name} has an invalid record*') : t('*{name} is flapping*'), { name });
+  const why = error ? describeError(error) : '';
+  return { level: 'warn', since: undefined, title: toPlainText(sentence), sentence: withPeriod(sentence), why };
+}
+
+function describeFailing(service: Service, failing: Service['instances']): ProblemSummary {
+  const { name, instances, total } = service;
   const times = failing.flatMap(({ since }) => since ?? []);
   const since = times.length === 0 ? undefined : Math.min(...times);
   const isDown = !instances.some(({ state }) => state === 'up');
   const values = { name, n: failing.length, all: total };
   const { title, sentence } = buildHeadline(...selectServiceMessages(isDown, failing.length), values, since);
   return {
-    ...common,
     level: isDown ? 'bad' : 'warn',
     since,
     title,

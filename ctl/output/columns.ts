@@ -49,13 +49,8 @@ export function printText(context: Context, text: string): void {
 export function formatColumns<Row>(columns: readonly Column<Row>[], rows: readonly Row[], width: number): string[] {
   const rendered = columns.map((column) => renderColumn(column, rows));
   const last = rendered.pop()!;
-  const shown = rendered.filter(({ isOptional, cells }) => !isOptional || cells.some(Boolean));
-  const moved: RenderedColumn[] = [];
-  const measure = (): number => shown.reduce((sum, column) => sum + column.width + COLUMN_GAP.length, 0);
-  for (const column of shown.filter(({ isOptional }) => isOptional).reverse()) {
-    if (measure() - COLUMN_GAP.length > width) moved.unshift(...shown.splice(shown.indexOf(column), 1));
-  }
-  const indent = ' '.repeat(measure());
+  const { shown, moved } = fitColumns(rendered, width);
+  const indent = ' '.repeat(measureColumns(shown));
   const availableWidth = width - indent.length;
   const isInline = availableWidth >= Math.min(WRAP_WIDTH_MIN, last.width);
   const wrap = (text: string, max: number): string[] => (text.length <= max ? [text] : wrapText(text, max));
@@ -75,6 +70,23 @@ export function formatColumns<Row>(columns: readonly Column<Row>[], rows: readon
   }
   return lines;
 }
+
+/** Drops the empty optional columns. Moves other optional columns below the row, from the right, until the rest fit. */
+function fitColumns(
+  columns: readonly RenderedColumn[],
+  width: number,
+): { shown: RenderedColumn[]; moved: RenderedColumn[] } {
+  const shown = columns.filter(({ isOptional, cells }) => !isOptional || cells.some(Boolean));
+  const moved: RenderedColumn[] = [];
+  for (const column of shown.filter(({ isOptional }) => isOptional).reverse()) {
+    if (measureColumns(shown) - COLUMN_GAP.length > width) moved.unshift(...shown.splice(shown.indexOf(column), 1));
+  }
+  return { shown, moved };
+}
+
+/** Includes the gap after the last column. */
+const measureColumns = (columns: readonly RenderedColumn[]): number =>
+  columns.reduce((sum, column) => sum + column.width + COLUMN_GAP.length, 0);
 
 function renderColumn<Row>({ title, cell, isOptional = false }: Column<Row>, rows: readonly Row[]): RenderedColumn {
   const cells = rows.map((row) => sanitizeForTerminal(String(cell(row) ?? '')));

@@ -70,13 +70,11 @@ function formatLocations(route: ProxyRoute, options: AppliedOptions, context: Co
   const parts = [...options.includes.map((text) => split(text).rest), formatSettings(options)];
   const own = parts.flatMap(parse);
   const inheritedHeaders = inherit(context, ['add_header']);
-  const added = parts.map((part) => {
-    const others = parts.flatMap((other) => (other === part ? [] : select(parse(other), 'add_header')));
-    return repeatInConditions(part, [...inheritedHeaders, ...others]);
-  });
+  const added = repeatHeaders(parts, inheritedHeaders, parse);
   const body = [...repeatLists(own, context, options.grpc), ...listHeaders(own, context, options.grpc), ...added];
   const errorPages = select(context.host, 'error_page');
   const formatLocation = (suffix: string, before: string, pass: string): string => {
+    // A location with its own `error_page` inherits none from the host.
     const hasErrorPages = before.includes('error_page') || own.some(({ name }) => name === 'error_page');
     const lines = [before, ...body, ...(hasErrorPages ? errorPages : []), pass].filter((line) => line !== '');
     return `\n  location @${upstream}${suffix} {\n${lines.join('\n')}\n  }`;
@@ -103,6 +101,14 @@ function formatLocations(route: ProxyRoute, options: AppliedOptions, context: Co
       (status) => `\n  location @${upstream}:${status} { ${[...response, `return ${status};`].join(' ')} }`,
     ),
   ].join('');
+}
+
+/** Repeats, in the `if` blocks of each part, the inherited headers and those of the other parts. */
+function repeatHeaders(parts: readonly string[], inheritedHeaders: readonly string[], parse: Parse): string[] {
+  return parts.map((part) => {
+    const others = parts.flatMap((other) => (other === part ? [] : select(parse(other), 'add_header')));
+    return repeatInConditions(part, [...inheritedHeaders, ...others]);
+  });
 }
 
 /** An `if` block with its own `add_header` hides all others. Those of its own snippet are left to the author. */

@@ -37,6 +37,7 @@ export function Compare({ open, pair, format }: CompareProps): JSX.Element {
   const siblings = useSiblings(open.key);
   const [sibling, setSibling] = useState<Sibling>();
   const [past, setPast] = useState<PastValue>();
+  // Until the user picks, compare with the first sibling that exists and the latest earlier version that has a value.
   const activeSibling = sibling ?? siblings.find(({ exists }) => exists);
   const siblingPair = usePair(activeSibling?.key);
   const earlier = open.versions.value.find((version, i) => i > 0 && version.pair !== undefined);

@@ -36,14 +36,11 @@ export async function importCertificates(
   const paths = path === undefined ? readHookVariables(context.io.env) : { path, key };
   const records = await GroupRecords.open(context, flags);
   const certificates = selectLatest(await readCertificates({ ...paths, chain: flags.chain }));
+  // Check everything first, so that an invalid certificate does not leave a partial import.
   for (const certificate of certificates.values()) checkCertificate(certificate, Date.now());
   const stored = new Map((await records.listWithMatchingKey()).map((each) => [each.path, each]));
   const live = [...stored.values()].flatMap((each) => (findCertificate(each) ? each.path : []));
-  if (new Set([...live, ...certificates.keys()]).size > Math.max(CERTIFICATES_MAX, live.length)) {
-    const error = new CommandError(`a group is limited to ${CERTIFICATES_MAX} certificates`);
-    error.hint = 'remove unused ones with rosterctl certificate delete';
-    throw error;
-  }
+  checkGroupLimit(live, certificates.keys());
   const results: { names: readonly string[]; expires: string; outcome: Outcome }[] = [];
   for (const [recordPath, certificate] of certificates) {
     const { names, validToMs, file, lacksChain } = certificate;
@@ -63,6 +60,15 @@ export async function importCertificates(
   if (json) context.print(JSON.stringify({ group: records.group, certificates: results }));
   else if (results.some(({ outcome }) => outcome !== 'unchanged'))
     printText(context, `To see where it is served, run: rosterctl certificate list${formatGroupFlag(records.group)}`);
+}
+
+/** A group that is already over the limit can still replace its certificates. */
+function checkGroupLimit(live: readonly string[], imported: Iterable<string>): void {
+  if (new Set([...live, ...imported]).size > Math.max(CERTIFICATES_MAX, live.length)) {
+    const error = new CommandError(`a group is limited to ${CERTIFICATES_MAX} certificates`);
+    error.hint = 'remove unused ones with rosterctl certificate delete';
+    throw error;
+  }
 }
 
 function readHookVariables(env: Io['env']): CertificatePaths {

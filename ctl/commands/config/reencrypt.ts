@@ -32,13 +32,7 @@ type Reencryption = Change & { readonly before: Entry };
 export async function reencrypt(context: Context, text: string, keys: SecretKeys, isPlan: boolean): Promise<void> {
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
-  const prefix = ensureTrailingSeparator({ prefix: text, separator: '/' });
-  const reservedPrefix = findReservedPrefix(prefix);
-  if (reservedPrefix !== undefined)
-    throw new CommandError(
-      `the prefix must not overlap ${reservedPrefix}, which is reserved for Roster`,
-      Exit.BAD_ARGUMENTS,
-    );
+  const prefix = parsePrefix(text);
   const entries = [...(await openReader(context).readEntries(prefix).catch(rethrowForUser)).values()];
   if (entries.length === 0)
     throw new CommandError(`no keys found under ${formatDisplayKey(prefix)}`, Exit.INVALID_INPUT);
@@ -48,6 +42,7 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
   for (const { key } of renewals) print(`~ ${formatDisplayKey(key)}`);
   const message = context.globals.message || `Re-encrypt with key ${keys.names[0]}`;
   context.setDefaultReason(message);
+  // Keys under a released prefix change through releases, because a direct write would be drift.
   const releases: { prefix: string; release: number }[] = [];
   for (const releasedPrefix of released) {
     const changes = renewals.filter(({ key }) => key.startsWith(releasedPrefix));
@@ -76,6 +71,17 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
   }
   if (failed.length > 0)
     throw new CommandError(`cannot re-encrypt ${pluralize(failed.length, 'value')}; keep the old key`);
+}
+
+function parsePrefix(text: string): ByteText {
+  const prefix = ensureTrailingSeparator({ prefix: text, separator: '/' });
+  const reservedPrefix = findReservedPrefix(prefix);
+  if (reservedPrefix !== undefined)
+    throw new CommandError(
+      `the prefix must not overlap ${reservedPrefix}, which is reserved for Roster`,
+      Exit.BAD_ARGUMENTS,
+    );
+  return prefix;
 }
 
 const toJsonKey = (key: ByteText): string => encodeJsonKey(byteStringToText(key));

@@ -130,15 +130,12 @@ function printTable(
     row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + COLUMN_GAP).join('');
   const width = getTerminalWidth(context);
   const messageColumn = padCells(head).length;
+  // A narrow terminal shows each message below its row, because a thin column would wrap after every few words.
   const isInline = width - messageColumn >= MESSAGE_WIDTH_MIN;
   const indent = ' '.repeat(isInline ? messageColumn : widths[0]! + 2 * COLUMN_GAP.length);
   context.print(isInline ? `${padCells(head)}MESSAGE` : padCells(head).trimEnd());
-  for (const [i, { author, message, source, editors }] of rows.entries()) {
-    const edited = editors.length === 0 ? '' : `(also written by ${editors.map(formatAuthor).join(', ')})`;
-    const lines = wrapText(
-      [sanitizeForTerminal(message), source, formatTokenNote(author), edited].filter(Boolean).join(' '),
-      Math.max(width - indent.length, MESSAGE_WIDTH_MIN),
-    );
+  for (const [i, row] of rows.entries()) {
+    const lines = wrapText(formatMessage(row), Math.max(width - indent.length, MESSAGE_WIDTH_MIN));
     const inlineMessage = isInline ? (lines.shift() ?? '') : '';
     context.print((padCells(cells[i]!) + inlineMessage).trimEnd());
     for (const line of lines) context.print(indent + line);
@@ -147,6 +144,11 @@ function printTable(
   if (drifted.length > 0)
     context.print(`Drift (changed outside a release): ${drifted.map(formatDisplayKey).join(', ')}`);
   context.print(`* Stable release. For per-key changes: rosterctl history ${shellQuoteKey(prefix)} --changes`);
+}
+
+function formatMessage({ author, message, source, editors }: ReleaseRow): string {
+  const edited = editors.length === 0 ? '' : `(also written by ${editors.map(formatAuthor).join(', ')})`;
+  return [sanitizeForTerminal(message), source, formatTokenNote(author), edited].filter(Boolean).join(' ');
 }
 
 function printJson(

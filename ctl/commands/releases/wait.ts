@@ -118,12 +118,14 @@ async function poll(
     if (result && (result.verdict.kind !== 'pending' || nowMs >= endMs)) return result;
     if (result) showProgress(context, bar, result, last);
     last = result ?? last;
-    await sleep(
-      Math.min(Math.max(POLL_MIN_MS, 4 * (nowMs - pollStartMs)), POLL_MAX_MS, Math.max(0, endMs - nowMs)),
-      call.signal,
-    );
+    await sleep(choosePollDelayMs(nowMs - pollStartMs, endMs - nowMs), call.signal);
     call.signal.throwIfAborted();
   }
+}
+
+/** The delay grows with the duration of a poll, to limit the load on a large or slow cluster. */
+function choosePollDelayMs(pollMs: number, remainingMs: number): number {
+  return Math.min(Math.max(POLL_MIN_MS, 4 * pollMs), POLL_MAX_MS, Math.max(0, remainingMs));
 }
 
 function showProgress(context: Context, bar: ProgressBar, { awaited }: WaitResult, last: WaitResult): void {

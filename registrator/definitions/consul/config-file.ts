@@ -113,6 +113,7 @@ export function mergeFiles(files: ReadonlyMap<string, ConsulFile>): MergedFiles 
       });
     }
   }
+  // Checks need a second pass, because a later file may define or replace their service.
   for (const [file, { checks }] of sorted) {
     for (const check of checks) {
       const owner = services.get(check.serviceid ?? '');
@@ -128,17 +129,28 @@ export function mergeFiles(files: ReadonlyMap<string, ConsulFile>): MergedFiles 
   }
   const unchecked = new Set(sorted.flatMap(([, content]) => content.unchecked));
   const rejected = new Set<string>();
-  const checkIds = new Set(nodeChecks.keys());
+  for (const { id, file, reason } of findRejections(services, nodeChecks.keys(), unchecked)) {
+    errors.push({ file, reason: `service ${JSON.stringify(id)}: ${reason}` });
+    rejected.add(id);
+    services.delete(id);
+  }
+  return { services, nodeChecks, rejected, errors, warnings };
+}
+
+/** A check ID belongs to the node's own checks, or else to the first accepted service that uses it. */
+function findRejections(
+  services: MergedFiles['services'],
+  nodeCheckIds: Iterable<string>,
+  unchecked: ReadonlySet<string>,
+): (FileProblem & { id: string })[] {
+  const rejections: (FileProblem & { id: string })[] = [];
+  const checkIds = new Set(nodeCheckIds);
   for (const [id, { definition, file }] of services) {
     const reason = unchecked.has(id) ? 'one of its top-level checks is invalid' : findConflict(definition, checkIds);
     if (reason === undefined) for (const check of definition.checks) checkIds.add(check.id);
-    else {
-      errors.push({ file, reason: `service ${JSON.stringify(id)}: ${reason}` });
-      rejected.add(id);
-      services.delete(id);
-    }
+    else rejections.push({ id, file, reason });
   }
-  return { services, nodeChecks, rejected, errors, warnings };
+  return rejections;
 }
 
 /** Clears `serviceid`, which in a registration marks checks that were added through the API. */

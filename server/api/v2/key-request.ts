@@ -115,6 +115,7 @@ const DEFAULT_FIELDS: KeyRequestFields = {
 };
 
 function parseFields(method: string, form: Form): KeyRequestFields | V2Error {
+  // Only the first error is reported, so the order of these reads is part of the API.
   const reader = new FieldReader(form);
   const { INDEX_NAN, INVALID_FIELD, PREV_VALUE_REQUIRED, TTL_NAN } = V2ErrorCode;
   const prevIndex = reader.number('prevIndex', INDEX_NAN) ?? 0n;

@@ -41,9 +41,7 @@ export async function lookUpSrvMembers(
   self: { readonly name: string; readonly advertised: readonly string[] },
 ): Promise<DiscoveredMembers> {
   const found = await lookUpRecords(dns, 'etcd-server', target);
-  const own = new Map<string, string>();
-  for (const url of self.advertised)
-    for (const address of await resolveHostPorts(dns, splitHostPort(url))) own.set(address, url);
+  const own = await indexByAddress(dns, self.advertised);
   const parts: string[] = [];
   const ownUrls: string[] = [];
   const reasons: string[] = [];
@@ -60,16 +58,26 @@ export async function lookUpSrvMembers(
     } else parts.push(`${buildPlaceholderName(others++, self.name)}=${record.url}`);
   }
   if (ownUrls.length === 0) {
-    const records = found.map(({ url }) => url).join(', ');
-    const details = [
-      ...reasons,
-      `the SRV records point to ${records}, but --initial-advertise-peer-urls is ${self.advertised.join(', ')}`,
-    ];
-    throw discoveryError(
-      `cannot find local etcd member "${self.name}" in SRV records of ${target.domain}: ${details.join('; ')}`,
-    );
+    const details = [...reasons, describeMismatch(found, self.advertised)].join('; ');
+    throw discoveryError(`cannot find local etcd member "${self.name}" in SRV records of ${target.domain}: ${details}`);
   }
   return { initialCluster: parts.join(','), ownUrls: ownUrls.sort() };
+}
+
+/** Maps each host and port under which one of the URLs can be reached to that URL. */
+async function indexByAddress(
+  dns: Pick<Dns, 'resolveAddresses'>,
+  urls: readonly string[],
+): Promise<Map<string, string>> {
+  const index = new Map<string, string>();
+  for (const url of urls)
+    for (const address of await resolveHostPorts(dns, splitHostPort(url))) index.set(address, url);
+  return index;
+}
+
+function describeMismatch(found: readonly SrvUrl[], advertised: readonly string[]): string {
+  const records = found.map(({ url }) => url).join(', ');
+  return `the SRV records point to ${records}, but --initial-advertise-peer-urls is ${advertised.join(', ')}`;
 }
 
 /** Returns the client URLs, lowest priority value first. Throws a RosterError if there are no records. */
