@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { toDisplayText } from './store/bytes.ts';
 import { displayName } from './store/display-name.ts';
-import { isRoot, type KeyRange, readableRanges, writableRanges } from './store/permissions.ts';
+import { isRoot, type PermissionRange, readableRanges, writableRanges } from './store/permissions.ts';
 import { session } from './store/session.ts';
 import { formatList, t } from './text/text.ts';
 
@@ -13,7 +13,7 @@ export function UserSummary(): JSX.Element {
 /** Maximum number of ranges listed in the menu. */
 const LISTED_RANGES_MAX = 3;
 
-function formatRanges(ranges: readonly KeyRange[]): string {
+function formatRanges(ranges: readonly PermissionRange[]): string {
   const names = ranges
     .slice(0, LISTED_RANGES_MAX)
     .map(({ from, prefix }) => (prefix === '' ? t('all keys') : toDisplayText(from)));

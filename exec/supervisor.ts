@@ -20,7 +20,7 @@ import { StopSequence } from './stop.ts';
 const EXIT_WRAPPER_FAILED = 125;
 
 /** The command's service registration. */
-export interface Registration {
+export interface CommandRegistration {
   /** Resolves to the time that clients need to observe the drain, in milliseconds. */
   drain(): Promise<number>;
   close(): Promise<unknown>;
@@ -34,7 +34,7 @@ export interface SupervisorOptions {
   readonly updater?: Updater | undefined;
   /** If omitted, the command is considered healthy while it is running. */
   readonly watchHealth?: HealthWatch | undefined;
-  readonly registration?: Registration;
+  readonly registration?: CommandRegistration;
   /** Replaces SIGTERM. */
   readonly stopSignal?: NodeJS.Signals | undefined;
   readonly killAfterMs?: number | undefined;

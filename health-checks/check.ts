@@ -26,15 +26,15 @@ export interface Probe {
   restore?(state: CheckState): void;
 }
 
-export interface Heartbeat {
+export interface TtlHeartbeat {
   /** Milliseconds on the host's monotonic clock, which all processes share until the next boot. */
   readonly atMs: number;
   /** Empty if the service reported that it is healthy. */
   readonly failure: string;
 }
 
-export interface ProbeState {
-  readonly heartbeat?: Heartbeat | undefined;
+interface ProbeState {
+  readonly heartbeat?: TtlHeartbeat | undefined;
   /** The last result that API clients can read. */
   readonly result?: { readonly warning: boolean; readonly output: string } | undefined;
 }

@@ -1,6 +1,6 @@
 /** Stores heartbeats from services that report their own health. A service with no recent heartbeat is unhealthy. */
 import { monotonicMs } from '../lib/host/boot.ts';
-import { type Heartbeat, type Probe, ReportedFailure } from './check.ts';
+import { type Probe, ReportedFailure, type TtlHeartbeat } from './check.ts';
 
 /** Maximum number of services to track. The oldest heartbeat is evicted first. */
 export const HEARTBEATS_MAX = 10_000;
@@ -8,7 +8,7 @@ export const NO_HEARTBEAT_MESSAGE = 'no heartbeat yet';
 export const REPORTED_FAILURE_MESSAGE = 'the service reported a failure';
 
 export class Heartbeats {
-  readonly #lastHeartbeats = new Map<string, Heartbeat>();
+  readonly #lastHeartbeats = new Map<string, TtlHeartbeat>();
   /** Keyed by service. */
   readonly #listeners = new Map<string, Set<(failure: string) => void>>();
 
@@ -23,7 +23,7 @@ export class Heartbeats {
    * service has `ttlMs` from the first run to send its first heartbeat.
    */
   probe(service: string, ttlMs: number, initiallyUp = false): Probe {
-    let first: Heartbeat | undefined;
+    let first: TtlHeartbeat | undefined;
     return {
       text: `heartbeat from ${service} within ${ttlMs} ms`,
       run: async () => {
@@ -41,7 +41,7 @@ export class Heartbeats {
     };
   }
 
-  #record(service: string, heartbeat: Heartbeat): void {
+  #record(service: string, heartbeat: TtlHeartbeat): void {
     this.#lastHeartbeats.delete(service);
     this.#lastHeartbeats.set(service, heartbeat);
     const [oldest] = this.#lastHeartbeats.keys();

@@ -4,7 +4,7 @@
  */
 import type { ByteText } from './byte-text.ts';
 
-export interface Entry {
+export interface StoreEntry {
   readonly key: ByteText;
   readonly value: ByteText;
   readonly createRevision: number;
@@ -16,19 +16,19 @@ export interface Entry {
 
 export interface LookupResult {
   /** In the order of the requested keys; undefined for a missing key. */
-  readonly entries: readonly (Entry | undefined)[];
+  readonly entries: readonly (StoreEntry | undefined)[];
   /** The store's current revision. */
   readonly revision: number;
 }
 
-export interface ListOptions {
+export interface StoreListOptions {
   /** Defaults to the current revision. */
   readonly revision?: number;
   readonly keysOnly?: boolean;
 }
 
 /** Compares the revision at which a key was last modified, which is 0 for a missing key. */
-export interface Condition {
+export interface RevisionCondition {
   readonly key: ByteText;
   /** Applies to every key that starts with `key`. */
   readonly isPrefix?: boolean;
@@ -44,8 +44,8 @@ export interface Write {
   readonly lease?: bigint | 'keep';
 }
 
-export interface Transaction {
-  readonly conditions: readonly Condition[];
+export interface StoreTransaction {
+  readonly conditions: readonly RevisionCondition[];
   readonly writes: readonly Write[];
 }
 
@@ -53,9 +53,9 @@ export interface Store {
   /** Reads keys at one revision, by default the current one. */
   get(keys: readonly ByteText[], revision?: number): Promise<LookupResult>;
   /** Reads a prefix in pages, all at one revision. */
-  list(prefix: ByteText, options?: ListOptions): AsyncIterable<readonly Entry[]>;
+  list(prefix: ByteText, options?: StoreListOptions): AsyncIterable<readonly StoreEntry[]>;
   /** Returns false, and writes nothing, if a condition does not hold. Limited to 4,096 writes; see nested-writes.ts. */
-  commit(transaction: Transaction): Promise<boolean>;
+  commit(transaction: StoreTransaction): Promise<boolean>;
   /** Rejects if permissions, a schema or a limit forbid the writes. Writes nothing. */
   validate(writes: readonly Write[]): Promise<void>;
   isPermissionDenied(error: unknown): error is Error;
@@ -71,8 +71,8 @@ export async function readIfPermitted<T>(store: Store, read: Promise<T>): Promis
   }
 }
 
-export async function listEntries(store: Store, prefix: ByteText, options?: ListOptions): Promise<Entry[]> {
-  const entries: Entry[] = [];
+export async function listEntries(store: Store, prefix: ByteText, options?: StoreListOptions): Promise<StoreEntry[]> {
+  const entries: StoreEntry[] = [];
   for await (const page of store.list(prefix, options)) for (const entry of page) entries.push(entry);
   return entries;
 }

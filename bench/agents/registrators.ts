@@ -8,7 +8,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { Histogram } from '../support/histogram.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';
-import { type Program, startProgram, startRoster } from '../support/programs.ts';
+import { type RunningProgram, startProgram, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { Containers } from './containers.ts';
 import { waitUntil } from './wait-until.ts';
@@ -25,11 +25,11 @@ const CONTAINERS_PER_PROGRESS_LOG = 100;
 
 interface AgentTarget {
   readonly name: string;
-  start(args: readonly string[]): Promise<Program>;
+  start(args: readonly string[]): Promise<RunningProgram>;
 }
 
 /** A running agent and its observed writes. */
-interface Agent extends Program {
+interface Agent extends RunningProgram {
   /** Time at which each service first appeared in the store, in Unix milliseconds. */
   readonly seenAtMs: ReadonlyMap<string, number>;
   readonly writes: { count: number };

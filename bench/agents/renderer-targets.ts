@@ -5,7 +5,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Client } from '../../client/index.ts';
 import { startConsul } from '../support/consul-targets.ts';
-import { type Program, startProgram, startRoster } from '../support/programs.ts';
+import { type RunningProgram, startProgram, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 
 export interface KeyStore {
@@ -24,7 +24,7 @@ export interface RendererTarget {
    * under /svc/NAME/. If `isShared` is set, every resource file requests all of /svc.
    */
   configure(directory: string, out: string, services: readonly string[], isShared: boolean): Promise<void>;
-  start(directory: string, endpoint: string): Promise<Program>;
+  start(directory: string, endpoint: string): Promise<RunningProgram>;
 }
 
 /** Allows one connection per template, plus headroom for the puts. */

@@ -1,13 +1,13 @@
 /** The catalogs that `npm run bench -- catalog` measures. */
 
-export interface Instance {
+export interface SyntheticInstance {
   readonly service: string;
   readonly node: string;
   readonly address: string;
   readonly port: number;
 }
 
-export interface Shape {
+interface Shape {
   readonly description: string;
   countServices(instances: number): number;
 }
@@ -20,13 +20,13 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
 /** The service that every change adds an instance to. */
 export const CHANGED_SERVICE = 's0';
 
-export interface Catalog {
-  readonly instances: readonly Instance[];
+export interface SyntheticCatalog {
+  readonly instances: readonly SyntheticInstance[];
   /** The instances to add, one per change. */
-  readonly additions: readonly Instance[];
+  readonly additions: readonly SyntheticInstance[];
 }
 
-export function buildCatalog(shape: Shape, size: number, changes: number): Catalog {
+export function buildCatalog(shape: Shape, size: number, changes: number): SyntheticCatalog {
   const services = shape.countServices(size);
   return {
     instances: Array.from({ length: size }, (_, n) => buildInstance(n, `s${n % services}`)),
@@ -35,6 +35,6 @@ export function buildCatalog(shape: Shape, size: number, changes: number): Catal
 }
 
 /** Addresses are on the loopback network, so that no probe can leave the host. */
-function buildInstance(n: number, service: string): Instance {
+function buildInstance(n: number, service: string): SyntheticInstance {
   return { service, node: `h${n}`, address: `127.${1 + (n >> 16)}.${(n >> 8) & 255}.${n & 255}`, port: 80 };
 }

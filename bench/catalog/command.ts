@@ -2,11 +2,11 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { buildCatalog, type Catalog, CHANGED_SERVICE, SHAPES } from './catalog.ts';
-import { type Cost, measureCommand, measureReader } from './measure.ts';
+import { buildCatalog, CHANGED_SERVICE, SHAPES, type SyntheticCatalog } from './catalog.ts';
+import { type CatalogCost, measureCommand, measureReader } from './measure.ts';
 import { createAgent, createConsulTemplate, createRenderer, type StartReader } from './readers.ts';
-import { formatCostTable, type Row, renderCostPlots } from './report.ts';
-import { type CatalogStore, startConsulStore, startRosterStore } from './stores.ts';
+import { type CatalogReportRow, formatCostTable, renderCostPlots } from './report.ts';
+import { type BenchmarkedStore, startConsulStore, startRosterStore } from './stores.ts';
 
 const help = `npm run bench -- catalog [options]
   --sizes 500,5000,50000   numbers of instances
@@ -18,13 +18,13 @@ const help = `npm run bench -- catalog [options]
   --changes 7              instances added in each run, 1.2 s apart
   --plots bench/plots      directory for the plots, which need at least two sizes`;
 
-interface Subject extends Pick<Row, 'kind' | 'name'> {
-  measure(store: CatalogStore, catalog: Catalog): Promise<Cost>;
+interface Subject extends Pick<CatalogReportRow, 'kind' | 'name'> {
+  measure(store: BenchmarkedStore, catalog: SyntheticCatalog): Promise<CatalogCost>;
 }
 
 /** A store and everything that is measured on it. */
 interface Stack {
-  startStore(): Promise<CatalogStore>;
+  startStore(): Promise<BenchmarkedStore>;
   readonly subjects: readonly Subject[];
 }
 
@@ -51,12 +51,14 @@ export async function benchCatalog(args: string[]): Promise<void> {
   if (before !== undefined) stacks.push(createRosterStack('before', before));
   if (consulTemplate !== undefined) stacks.push(createConsulStack(consulTemplate, values.consul));
 
-  const rows: Row[] = [];
+  const rows: CatalogReportRow[] = [];
   for (const shape of shapes) {
     for (const size of values.sizes.split(',').map(Number)) {
       const catalog = buildCatalog(SHAPES[shape]!, size, Number(values.changes));
       const costs = await measureStacks(stacks, catalog, Number(values.rounds));
-      const measured = [...costs].map(([{ kind, name }, rounds]): Row => ({ shape, size, kind, name, rounds }));
+      const measured = [...costs].map(
+        ([{ kind, name }, rounds]): CatalogReportRow => ({ shape, size, kind, name, rounds }),
+      );
       console.log(`${formatCostTable(measured)}\n`);
       rows.push(...measured);
     }
@@ -93,18 +95,18 @@ function createConsulStack(consulTemplate: string, consul: string): Stack {
   };
 }
 
-function describeReader(kind: Row['kind'], name: string, start: StartReader): Subject {
+function describeReader(kind: CatalogReportRow['kind'], name: string, start: StartReader): Subject {
   return { kind, name, measure: (store, catalog) => measureReader(start, store, catalog) };
 }
 
 /** Each round runs every subject once, so that a slow period on the host affects all of them. */
 async function measureStacks(
   stacks: readonly Stack[],
-  catalog: Catalog,
+  catalog: SyntheticCatalog,
   rounds: number,
-): Promise<Map<Subject, Cost[]>> {
-  const costs = new Map<Subject, Cost[]>();
-  const stores = new Map<Stack, CatalogStore>();
+): Promise<Map<Subject, CatalogCost[]>> {
+  const costs = new Map<Subject, CatalogCost[]>();
+  const stores = new Map<Stack, BenchmarkedStore>();
   try {
     for (const stack of stacks) {
       const store = await stack.startStore();

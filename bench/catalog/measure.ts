@@ -9,11 +9,11 @@ import { waitForIdle } from '../agents/wait-until.ts';
 import { median } from '../support/histogram.ts';
 import { readMemory, readPreciseCpuMs } from '../support/proc.ts';
 import { resolveEntryPoint } from '../support/programs.ts';
-import type { Catalog } from './catalog.ts';
+import type { SyntheticCatalog } from './catalog.ts';
 import type { StartReader } from './readers.ts';
-import type { CatalogStore } from './stores.ts';
+import type { BenchmarkedStore } from './stores.ts';
 
-export interface Cost {
+export interface CatalogCost {
   /** From the start of the process to its first complete output. */
   readonly startMs: number;
   /** From sending a change to the output that reflects it. */
@@ -27,7 +27,11 @@ export interface Cost {
 const PAUSE_MS = 1_200;
 
 /** Leaves the store with the catalog that it had before. */
-export async function measureReader(start: StartReader, store: CatalogStore, catalog: Catalog): Promise<Cost> {
+export async function measureReader(
+  start: StartReader,
+  store: BenchmarkedStore,
+  catalog: SyntheticCatalog,
+): Promise<CatalogCost> {
   const directory = await mkdtemp(join(tmpdir(), 'roster-bench-catalog-'));
   const cleanups = [() => rm(directory, { recursive: true, force: true }), () => store.remove(catalog.additions)];
   try {
@@ -65,8 +69,8 @@ export async function measureReader(start: StartReader, store: CatalogStore, cat
 export async function measureCommand(
   checkout: string | undefined,
   args: readonly string[],
-  { endpoint }: CatalogStore,
-): Promise<Cost> {
+  { endpoint }: BenchmarkedStore,
+): Promise<CatalogCost> {
   const startedMs = performance.now();
   const command = [resolveEntryPoint('ctl', checkout), '--endpoints', endpoint, ...args];
   await promisify(execFile)(process.execPath, command, { maxBuffer: Number.POSITIVE_INFINITY });

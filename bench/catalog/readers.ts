@@ -4,12 +4,12 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { waitUntil } from '../agents/wait-until.ts';
 import { steadyPort } from '../support/ports.ts';
-import { type Program, startProgram, startRoster } from '../support/programs.ts';
-import { CHANGED_SERVICE, type Instance } from './catalog.ts';
+import { type RunningProgram, startProgram, startRoster } from '../support/programs.ts';
+import { CHANGED_SERVICE, type SyntheticInstance } from './catalog.ts';
 
-export interface RunningReader extends Program {
+export interface RunningReader extends RunningProgram {
   /** Resolves with the `performance.now()` at which the reader's output reflected `instances`. */
-  waitFor(instances: readonly Instance[]): Promise<number>;
+  waitFor(instances: readonly SyntheticInstance[]): Promise<number>;
 }
 
 /** `directory` is empty, and `endpoint` is the store's. */
@@ -52,7 +52,7 @@ export function createConsulTemplate(executable: string): StartReader {
 }
 
 /** Compares only the size, because reading a large file would take CPU time from the renderer. */
-async function waitForFile(path: string, instances: readonly Instance[]): Promise<number> {
+async function waitForFile(path: string, instances: readonly SyntheticInstance[]): Promise<number> {
   let bytes = 0;
   for (const name of new Set(instances.map(({ service }) => service))) bytes += `upstream ${name} {\n}\n`.length;
   for (const { address, port } of instances) bytes += `  server ${address}:${port};\n`.length;
@@ -68,7 +68,7 @@ export function createAgent(checkout: string | undefined): StartReader {
     const flags = ['--no-docker', '--hostname', 'bench', '--ip', '127.0.0.1', '--api', api, '--log-level', 'error'];
     const program = await startRoster(['registrator', ...flags, '--endpoints', endpoint], { checkout });
     let index = '0';
-    const waitFor = async (instances: readonly Instance[]): Promise<number> => {
+    const waitFor = async (instances: readonly SyntheticInstance[]): Promise<number> => {
       const count = instances.filter(({ service }) => service === CHANGED_SERVICE).length;
       let receivedMs = 0;
       await waitUntil(`${count} instances of ${CHANGED_SERVICE} from the agent`, async () => {

@@ -1,20 +1,20 @@
 /** Formats the results of `npm run bench -- catalog` as a table and as plots. */
-import { renderLineChart, type Series } from '../report/svg.ts';
+import { type ChartSeries, renderLineChart } from '../report/svg.ts';
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { median } from '../support/histogram.ts';
 import { SHAPES } from './catalog.ts';
-import type { Cost } from './measure.ts';
+import type { CatalogCost } from './measure.ts';
 
-export interface Row {
+export interface CatalogReportRow {
   /** A key of {@link SHAPES}. */
   readonly shape: string;
   readonly size: number;
   readonly kind: 'renderer' | 'agent' | 'rosterctl';
   readonly name: string;
-  readonly rounds: readonly Cost[];
+  readonly rounds: readonly CatalogCost[];
 }
 
-const COLUMNS: readonly (readonly [title: string, metric: keyof Cost])[] = [
+const COLUMNS: readonly (readonly [title: string, metric: keyof CatalogCost])[] = [
   ['first output, ms', 'startMs'],
   ['change to output, ms', 'changeMs'],
   ['CPU per change, ms', 'cpuMsPerChange'],
@@ -22,12 +22,12 @@ const COLUMNS: readonly (readonly [title: string, metric: keyof Cost])[] = [
   ['store MiB', 'storeMib'],
 ];
 
-function findMedian({ rounds }: Row, metric: keyof Cost): number | undefined {
+function findMedian({ rounds }: CatalogReportRow, metric: keyof CatalogCost): number | undefined {
   const values = rounds.flatMap((cost) => cost[metric] ?? []);
   return values.length === 0 ? undefined : median(values);
 }
 
-export function formatCostTable(rows: readonly Row[]): string {
+export function formatCostTable(rows: readonly CatalogReportRow[]): string {
   const head = ['instances', 'services', 'reader', ...COLUMNS.map(([title]) => title)];
   const cells = rows.map((row) => [
     ...[row.size, SHAPES[row.shape]!.countServices(row.size)].map((count) => count.toLocaleString('en')),
@@ -38,7 +38,7 @@ export function formatCostTable(rows: readonly Row[]): string {
 }
 
 /** Returns plots of CPU time per change against catalog size, keyed by file name. Omits those with a single size. */
-export function renderCostPlots(rows: readonly Row[]): Map<string, string> {
+export function renderCostPlots(rows: readonly CatalogReportRow[]): Map<string, string> {
   const plots = new Map<string, string>();
   for (const [shape, { description }] of Object.entries(SHAPES)) {
     for (const kind of ['renderer', 'agent'] as const) {
@@ -52,7 +52,7 @@ export function renderCostPlots(rows: readonly Row[]): Map<string, string> {
   return plots;
 }
 
-function buildSeries(rows: readonly Row[]): Series[] {
+function buildSeries(rows: readonly CatalogReportRow[]): ChartSeries[] {
   return [...new Set(rows.map(({ name }) => name))].map((name) => ({
     name,
     points: rows

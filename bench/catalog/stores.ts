@@ -2,14 +2,14 @@
 import { sendInBatches } from '../support/batches.ts';
 import { startConsul } from '../support/consul-targets.ts';
 import { startServers } from '../support/servers.ts';
-import type { Instance } from './catalog.ts';
+import type { SyntheticInstance } from './catalog.ts';
 
-export interface CatalogStore {
+export interface BenchmarkedStore {
   /** `host:port`. */
   readonly endpoint: string;
   readonly pid: number;
-  add(instances: readonly Instance[]): Promise<void>;
-  remove(instances: readonly Instance[]): Promise<void>;
+  add(instances: readonly SyntheticInstance[]): Promise<void>;
+  remove(instances: readonly SyntheticInstance[]): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -17,13 +17,16 @@ export interface CatalogStore {
 const CONSUL_CONNECTIONS_MAX = 100_000;
 
 /** Runs the built `checkout`, or this build if it is undefined. */
-export async function startRosterStore(checkout: string | undefined): Promise<CatalogStore> {
+export async function startRosterStore(checkout: string | undefined): Promise<BenchmarkedStore> {
   const { members, stop } = await startServers(checkout === undefined ? 'roster' : 'before', 1, { checkout });
   const { port, pid } = members[0]!;
   const endpoint = `127.0.0.1:${port}`;
-  const encodeKey = ({ service, node, port }: Instance): string =>
+  const encodeKey = ({ service, node, port }: SyntheticInstance): string =>
     btoa(`/services/${service}/${node}:${service}:${port}`);
-  const write = (instances: readonly Instance[], toOperation: (instance: Instance) => object): Promise<void> =>
+  const write = (
+    instances: readonly SyntheticInstance[],
+    toOperation: (instance: SyntheticInstance) => object,
+  ): Promise<void> =>
     sendInBatches('POST', `http://${endpoint}/v3/kv/txn`, instances, (batch) => ({ success: batch.map(toOperation) }));
   return {
     endpoint,
@@ -37,10 +40,13 @@ export async function startRosterStore(checkout: string | undefined): Promise<Ca
   };
 }
 
-export async function startConsulStore(program: string): Promise<CatalogStore> {
+export async function startConsulStore(program: string): Promise<BenchmarkedStore> {
   const { port, pids, stop } = await startConsul(program, CONSUL_CONNECTIONS_MAX);
   const endpoint = `127.0.0.1:${port}`;
-  const write = (instances: readonly Instance[], toOperations: (instance: Instance) => object[]): Promise<void> =>
+  const write = (
+    instances: readonly SyntheticInstance[],
+    toOperations: (instance: SyntheticInstance) => object[],
+  ): Promise<void> =>
     sendInBatches('PUT', `http://${endpoint}/v1/txn`, instances, (batch) => batch.flatMap(toOperations));
   return {
     endpoint,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { TRIAL_DIRECTORY } from '../routes/trial.ts';
 import { steadyPort } from '../support/ports.ts';
 import { startRoster } from '../support/programs.ts';
-import type { Trial } from './trial.ts';
+import type { CountingTrial } from './trial.ts';
 
 export interface Balancer {
   readonly port: number;
@@ -13,7 +13,7 @@ export interface Balancer {
 }
 
 export async function startBalancer(
-  { proxy, hasAccessLog }: Trial,
+  { proxy, hasAccessLog }: CountingTrial,
   endpoint: string,
   counts: boolean,
 ): Promise<Balancer> {

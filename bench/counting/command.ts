@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util';
 import { parseCount, parseNames } from '../support/flags.ts';
 import { findUnmetRequirement, runInSandbox } from '../support/sandbox.ts';
-import { type Comparison, PROXIES, RATE, type Result, type Trial } from './trial.ts';
+import { type CountingCosts, type CountingResult, type CountingTrial, PROXIES, RATE } from './trial.ts';
 
 const help = `npm run bench -- counting [options]
   --proxies LIST   any of ${PROXIES.join(', ')} (default: all)
@@ -30,14 +30,14 @@ export async function benchCounting(args: string[]): Promise<void> {
   if (unmetRequirement !== undefined) throw new Error(unmetRequirement);
   console.log('Each pair of figures is without / with counting.');
   for (const proxy of proxies) {
-    const trial: Trial = { proxy, rounds, hasAccessLog: values['access-log'] };
-    const result = await runInSandbox<Result>(TRIAL_MAIN, trial, rounds * ROUND_MS_MAX + TRIAL_OVERHEAD_MS);
+    const trial: CountingTrial = { proxy, rounds, hasAccessLog: values['access-log'] };
+    const result = await runInSandbox<CountingResult>(TRIAL_MAIN, trial, rounds * ROUND_MS_MAX + TRIAL_OVERHEAD_MS);
     console.log(formatComparison(`${proxy}, paced`, result.paced, RATE));
     console.log(formatComparison(`${proxy}, saturated`, result.saturated, result.saturated.counted.perSecond));
   }
 }
 
-function formatComparison(title: string, { plain, counted }: Comparison, perSecond: number): string {
+function formatComparison(title: string, { plain, counted }: CountingCosts, perSecond: number): string {
   const formatPair = (name: keyof typeof plain, digits: number): string =>
     `${plain[name].toFixed(digits)} / ${counted[name].toFixed(digits)}`;
   const addedUs = counted.proxyUs + counted.rendererUs - plain.proxyUs - plain.rendererUs;

@@ -4,12 +4,12 @@ import { sleep } from '../../lib/async/wait.ts';
 import { formatHost, isServed, startApplication } from '../routes/application.ts';
 import { listDescendants, startCpuMeter } from '../routes/processes.ts';
 import { buildPuts } from '../routes/proxies.ts';
-import { type Load, parseWrkReport, runWrk } from '../routes/wrk.ts';
+import { parseWrkReport, runWrk, type WrkResult } from '../routes/wrk.ts';
 import { sendInBatches } from '../support/batches.ts';
 import { startServers } from '../support/servers.ts';
 import { type Balancer, startBalancer } from './balancer.ts';
 import { sendPaced } from './paced-load.ts';
-import { type Comparison, type Cost, RATE, type Result, type Trial } from './trial.ts';
+import { type CountingCosts, type CountingResult, type CountingTrial, RATE, type RequestCost } from './trial.ts';
 
 const HOST = formatHost(0);
 const POLL_MS = 100;
@@ -18,7 +18,7 @@ const WARM_UP_ROUNDS = 3;
 /** Lets the renderer read the last requests. */
 const SETTLE_MS = 1_500;
 
-export async function measure(trial: Trial): Promise<Result> {
+export async function measure(trial: CountingTrial): Promise<CountingResult> {
   const applicationPort = await startApplication();
   const { members } = await startServers('roster', 1);
   const endpoint = `http://127.0.0.1:${members[0]!.port}`;
@@ -26,7 +26,7 @@ export async function measure(trial: Trial): Promise<Result> {
   await sendInBatches('POST', url, [0], () => ({ success: buildPuts(0, applicationPort) }));
   const balancers = [await startBalancer(trial, endpoint, false), await startBalancer(trial, endpoint, true)];
   for (const { port } of balancers) await waitUntilServed(port);
-  const pace = (port: number): Promise<Load> => sendPaced(port, HOST, RATE);
+  const pace = (port: number): Promise<WrkResult> => sendPaced(port, HOST, RATE);
   await compare(balancers, WARM_UP_ROUNDS, pace);
   const paced = await compare(balancers, trial.rounds, pace);
   const saturated = await compare(balancers, trial.rounds, async (port) => parseWrkReport(await runWrk(port, HOST, 1)));
@@ -51,12 +51,12 @@ async function hasCounted({ metricsPort }: Balancer): Promise<boolean> {
 async function compare(
   balancers: readonly Balancer[],
   rounds: number,
-  send: (port: number) => Promise<Load>,
-): Promise<Comparison> {
+  send: (port: number) => Promise<WrkResult>,
+): Promise<CountingCosts> {
   const runs = await Promise.all(
     balancers.map(async ({ port, rendererPid }) => ({
       port,
-      loads: [] as Load[],
+      loads: [] as WrkResult[],
       readProxyMs: await startCpuMeter(() => listDescendants(rendererPid)),
       readRendererMs: await startCpuMeter(() => [rendererPid]),
     })),
@@ -64,7 +64,7 @@ async function compare(
   for (let round = 0; round < rounds; round++) for (const { port, loads } of runs) loads.push(await send(port));
   await sleep(SETTLE_MS);
   const [plain, counted] = await Promise.all(
-    runs.map(async ({ loads, readProxyMs, readRendererMs }): Promise<Cost> => {
+    runs.map(async ({ loads, readProxyMs, readRendererMs }): Promise<RequestCost> => {
       const requests = loads.reduce((sum, load) => sum + load.requests, 0);
       return {
         perSecond: loads.reduce((sum, load) => sum + load.perSecond, 0) / rounds,

@@ -1,13 +1,13 @@
 /** Sends requests at a fixed rate, which wrk cannot. */
 import { Agent, get } from 'node:http';
 import { sleep } from '../../lib/async/wait.ts';
-import type { Load } from '../routes/wrk.ts';
+import type { WrkResult } from '../routes/wrk.ts';
 
 const CONNECTIONS = 16;
 const BATCH_MS = 5;
 
 /** Sends one second's worth. Rejects if any request fails. */
-export async function sendPaced(port: number, host: string, requests: number): Promise<Load> {
+export async function sendPaced(port: number, host: string, requests: number): Promise<WrkResult> {
   const agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS });
   const send = (): Promise<number | undefined> =>
     new Promise((resolve) => {

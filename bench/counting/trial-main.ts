@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeSync } from 'node:fs';
 import { TRIAL_DIRECTORY } from '../routes/trial.ts';
 import { measure } from './measure.ts';
-import type { Trial } from './trial.ts';
+import type { CountingTrial } from './trial.ts';
 
 if (process.pid !== 1) throw new Error('a trial needs its own namespaces; run npm run bench -- counting');
 
@@ -15,5 +15,5 @@ execFileSync('ip', ['link', 'set', 'lo', 'up']);
 execFileSync('mount', ['-t', 'tmpfs', '-o', 'mode=755', 'tmpfs', '/var/log']);
 mkdirSync('/var/log/nginx');
 
-writeSync(1, JSON.stringify(await measure(JSON.parse(process.argv[2]!) as Trial)));
+writeSync(1, JSON.stringify(await measure(JSON.parse(process.argv[2]!) as CountingTrial)));
 process.exit();

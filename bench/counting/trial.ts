@@ -4,18 +4,18 @@ export const PROXIES = ['nginx', 'haproxy', 'caddy'] as const;
 /** Requests per second. */
 export const RATE = 2_000;
 
-export interface Trial {
+export interface CountingTrial {
   readonly proxy: (typeof PROXIES)[number];
   readonly rounds: number;
   readonly hasAccessLog: boolean;
 }
 
-export interface Cost {
+export interface RequestCost {
   readonly perSecond: number;
   /** CPU time per request. */
   readonly proxyUs: number;
   readonly rendererUs: number;
 }
 
-export type Comparison = Readonly<Record<'plain' | 'counted', Cost>>;
-export type Result = Readonly<Record<'paced' | 'saturated', Comparison>>;
+export type CountingCosts = Readonly<Record<'plain' | 'counted', RequestCost>>;
+export type CountingResult = Readonly<Record<'paced' | 'saturated', CountingCosts>>;

@@ -9,7 +9,7 @@ import { Client } from '../../client/index.ts';
 import { Histogram } from '../support/histogram.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { startServers } from '../support/servers.ts';
-import { type DnsServer, startAgent, startCoreDns } from './dns-servers.ts';
+import { type DnsServerProcess, startAgent, startCoreDns } from './dns-servers.ts';
 
 const help = `npm run bench -- dns [options]
   --services 1000     registered services, ten for each name
@@ -47,7 +47,7 @@ export async function benchDns(args: string[]): Promise<void> {
   const servers = await startServers('roster', 1);
   const endpoint = `127.0.0.1:${servers.members[0]!.port}`;
   const client = new Client({ endpoints: [endpoint] });
-  const targets: DnsServer[] = [];
+  const targets: DnsServerProcess[] = [];
   let timer: NodeJS.Timeout | undefined;
   try {
     const put = (i: number, weight: number) =>
@@ -119,7 +119,7 @@ async function waitUntilReady(port: number): Promise<void> {
   socket.close();
 }
 
-async function measure({ name, port, pid }: DnsServer, type: RecordType, settings: Settings): Promise<void> {
+async function measure({ name, port, pid }: DnsServerProcess, type: RecordType, settings: Settings): Promise<void> {
   const { storePid, names, seconds, clients } = settings;
   const cpuSeconds = async () => (await readCpuSeconds(pid)) + (await readCpuSeconds(storePid));
   const latencies = new Histogram();

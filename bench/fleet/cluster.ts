@@ -15,7 +15,7 @@ import { listGrants } from '../../model/access/presets.ts';
 import { resolveBundleFiles, type TlsPrefix } from '../../server/programs/setup/bundle.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { MemberUnderTest } from '../support/servers.ts';
-import { PASSWORD, type Plan, resolveJoinFile, resolveUsername } from './plan.ts';
+import { type FleetPlan, PASSWORD, resolveJoinFile, resolveUsername } from './plan.ts';
 
 const MEMBER_NAMES = ['a', 'b', 'c'];
 const BCRYPT_COST = 10;
@@ -30,7 +30,7 @@ export const AGENT_ENDPOINTS = MEMBER_NAMES.map((_, index) => `https://${AGENT_A
 export const LOCAL_ENDPOINTS = MEMBER_NAMES.map((_, index) => `http://127.0.0.1:${LOCAL_PORT + index}`);
 const PEER_URLS = MEMBER_NAMES.map((_, index) => `https://127.0.0.1:${2390 + index}`);
 
-export interface Cluster {
+export interface FleetCluster {
   readonly members: readonly MemberUnderTest[];
   /** Logged in as root. */
   readonly client: Client;
@@ -38,10 +38,10 @@ export interface Cluster {
 
 export const hashPassword = (): string => hashSync(PASSWORD, BCRYPT_COST);
 
-export const resolveCertificateFiles = ({ directory }: Plan, holder: string, side?: TlsPrefix) =>
+export const resolveCertificateFiles = ({ directory }: FleetPlan, holder: string, side?: TlsPrefix) =>
   resolveBundleFiles(join(directory, 'tls', holder), side);
 
-export async function startCluster(plan: Plan): Promise<Cluster> {
+export async function startCluster(plan: FleetPlan): Promise<FleetCluster> {
   const holders = MEMBER_NAMES.map((name) => `${name}=127.0.0.1,${AGENT_ADDRESS}`);
   for (const args of [['ca'], ['member', ...holders], ['client', 'agent']]) {
     execFileSync(process.execPath, [ROSTER_MAIN, 'tls', ...args], { cwd: plan.directory });
@@ -62,7 +62,7 @@ export async function withPartition(work: () => Promise<void>): Promise<void> {
   execFileSync('iptables', ['-F', 'INPUT']);
 }
 
-function createMember(plan: Plan, name: string, index: number): MemberUnderTest {
+function createMember(plan: FleetPlan, name: string, index: number): MemberUnderTest {
   const [client, peer] = [resolveCertificateFiles(plan, name), resolveCertificateFiles(plan, name, 'peer-')];
   const dataDir = join(plan.directory, name);
   const settings = {
@@ -87,7 +87,7 @@ function createMember(plan: Plan, name: string, index: number): MemberUnderTest 
   return new MemberUnderTest('roster', LOCAL_PORT + index, dataDir, flags);
 }
 
-async function writeJoinFile(plan: Plan, client: Client): Promise<void> {
+async function writeJoinFile(plan: FleetPlan, client: Client): Promise<void> {
   const request = { name: 'agents', user: 'agent', ttlSeconds: 0, join: { hostsMax: plan.agents } };
   const caFingerprints = [...parseAuthorities(readFileSync(resolveCertificateFiles(plan, 'agent').ca, 'utf8')).keys()];
   for (let attempt = 1; ; attempt++) {
@@ -102,7 +102,7 @@ async function writeJoinFile(plan: Plan, client: Client): Promise<void> {
   }
 }
 
-async function enableAuth(plan: Plan, client: Client): Promise<void> {
+async function enableAuth(plan: FleetPlan, client: Client): Promise<void> {
   await client.call(rpcs.roleAdd, { name: 'agent' });
   for (const { prefix, access } of listGrants('agent')) {
     const perm = { permType: PERMISSION_TYPES[access], ...prefixRange(prefix) };

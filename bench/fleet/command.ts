@@ -8,9 +8,9 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { formatNumber, formatTable } from '../report/tables.ts';
-import { type Outcome, PHASES } from './phases.ts';
-import { AUTH_METHODS, INSTANCES_PER_SERVICE, type Plan } from './plan.ts';
-import type { Job } from './site-main.ts';
+import { PHASES, type PhaseOutcome } from './phases.ts';
+import { AUTH_METHODS, type FleetPlan, INSTANCES_PER_SERVICE } from './plan.ts';
+import type { FleetJob } from './site-main.ts';
 
 const help = `npm run bench -- fleet [options]
   --agents 100,1000   fleet sizes; each agent has ten instances and reads one service
@@ -36,7 +36,7 @@ const UNSHARE_ARGS = '--net --pid --fork --mount-proc --kill-child sh -c'.split(
 const WINDOW_MS_MIN = 80_000;
 const MIB = 1024 * 1024;
 
-const COLUMNS: Readonly<Record<string, (outcome: Outcome) => string | number>> = {
+const COLUMNS: Readonly<Record<string, (outcome: PhaseOutcome) => string | number>> = {
   seconds: ({ seconds }) => formatNumber(seconds),
   requests: ({ requests }) => requests,
   MiB: ({ bytes }) => formatNumber(bytes / MIB),
@@ -78,12 +78,12 @@ export async function benchFleet(args: string[]): Promise<void> {
 }
 
 async function benchMethod(
-  { auth, sizes, startingMax }: { auth: Plan['auth']; sizes: readonly number[]; startingMax: number },
-  { phases, isVerbose }: Pick<Job, 'phases' | 'isVerbose'>,
+  { auth, sizes, startingMax }: { auth: FleetPlan['auth']; sizes: readonly number[]; startingMax: number },
+  { phases, isVerbose }: Pick<FleetJob, 'phases' | 'isVerbose'>,
 ): Promise<void> {
   // Counts include idle traffic, so smaller fleets are observed for as long as the largest.
   let windowsMs = phases.map(() => WINDOW_MS_MIN);
-  const results: { agents: number; outcomes: Outcome[] }[] = [];
+  const results: { agents: number; outcomes: PhaseOutcome[] }[] = [];
   for (const agents of sizes.toSorted((a, b) => b - a)) {
     const starting = Math.min(startingMax, agents);
     const outcomes = await runTestbed({ agents, starting, auth }, { phases, windowsMs, isVerbose });
@@ -97,9 +97,9 @@ async function benchMethod(
 }
 
 /** Runs the testbed in its own PID namespace, so the kernel kills all of its processes on exit. */
-async function runTestbed(fleet: Omit<Plan, 'directory'>, run: Omit<Job, 'plan'>): Promise<Outcome[]> {
+async function runTestbed(fleet: Omit<FleetPlan, 'directory'>, run: Omit<FleetJob, 'plan'>): Promise<PhaseOutcome[]> {
   const directory = mkdtempSync(join(tmpdir(), 'roster-bench-fleet-'));
-  const job: Job = { plan: { ...fleet, directory }, ...run };
+  const job: FleetJob = { plan: { ...fleet, directory }, ...run };
   const args = [
     ...UNSHARE_ARGS,
     'ip link set lo up && "$@"',
@@ -119,10 +119,14 @@ async function runTestbed(fleet: Omit<Plan, 'directory'>, run: Omit<Job, 'plan'>
   });
   const [stdout, [status]] = await Promise.all([text(child.stdout), once(child, 'exit')]);
   if (status !== 0) throw new Error(`the run with ${fleet.agents} agents failed; see --help for its requirements`);
-  return JSON.parse(stdout) as Outcome[];
+  return JSON.parse(stdout) as PhaseOutcome[];
 }
 
-function formatOutcomes(phases: readonly string[], outcomes: readonly Outcome[], base?: readonly Outcome[]): string {
+function formatOutcomes(
+  phases: readonly string[],
+  outcomes: readonly PhaseOutcome[],
+  base?: readonly PhaseOutcome[],
+): string {
   const head = ['phase', ...Object.keys(COLUMNS), ...(base ? ['growth: bytes', 'store CPU'] : [])];
   const rows = outcomes.map((outcome, index) => {
     const cells = Object.values(COLUMNS).map((format) => format(outcome).toLocaleString('en'));

@@ -14,15 +14,15 @@ import type { Sink } from '../../registrator/service/sink.ts';
 import type { Source } from '../../registrator/sources/source.ts';
 import {
   buildInstances,
+  type FleetPlan,
   formatHostname,
   INSTANCES_PER_SERVICE,
-  type Plan,
   POPULAR_SERVICE,
   resolveStateDir,
   TTL_SECONDS,
 } from './plan.ts';
 
-export interface Host {
+export interface FleetHost {
   readonly ready: Promise<void>;
   /** Whether the agent reports no errors and the store has confirmed the agent's entire view since `sinceMs`. */
   isSettled(sinceMs: number): boolean;
@@ -38,7 +38,11 @@ export interface HostDeps {
   onWeight(weight: number): void;
 }
 
-export async function startHost(plan: Plan, index: number, { connection, log, onWeight }: HostDeps): Promise<Host> {
+export async function startHost(
+  plan: FleetPlan,
+  index: number,
+  { connection, log, onWeight }: HostDeps,
+): Promise<FleetHost> {
   const [hostname, layouts, ttlSeconds] = [formatHostname(index), createDefaultLayouts(), TTL_SECONDS];
   const stateDir = resolveStateDir(plan, index);
   const client = new Client({ ...connection, endpoints: shuffleEndpoints(connection.endpoints) });

@@ -9,7 +9,7 @@ import { TTL_SECONDS } from './plan.ts';
 import type { PhaseMetrics, Testbed } from './testbed.ts';
 import { withCpuLimit } from './throttle.ts';
 
-export interface Outcome extends PhaseMetrics {
+export interface PhaseOutcome extends PhaseMetrics {
   readonly remark?: string;
   /** The measurement window, if it is longer than the phase. */
   readonly windowMs?: number;
@@ -24,7 +24,7 @@ const ROLLING_FRACTION = 0.02;
 /** Long enough for a lease to expire. */
 const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
 
-export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number) => Promise<Outcome>>> = {
+export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number) => Promise<PhaseOutcome>>> = {
   async start(testbed, windowMs) {
     const hashSeconds = testbed.plan.auth.startsWith('password') ? await timeHashes(testbed.plan.agents) : undefined;
     const readAuthRevision = async () => (await testbed.cluster.client.call(rpcs.authStatus, {})).authRevision;
@@ -106,7 +106,7 @@ export const PHASES: Readonly<Record<string, (testbed: Testbed, windowMs: number
  * Times `work`, then keeps counting until any lease that it starved would have expired, and for at least `windowMs` in
  * total.
  */
-async function measureRecovery(testbed: Testbed, windowMs: number, work: () => Promise<void>): Promise<Outcome> {
+async function measureRecovery(testbed: Testbed, windowMs: number, work: () => Promise<void>): Promise<PhaseOutcome> {
   let seconds = 0;
   const metrics = await testbed.measure(async () => {
     const startMs = performance.now();

@@ -1,6 +1,6 @@
 /** Fleet layout. Service size stays constant as the fleet grows, so the work per agent does too. */
 import { join } from 'node:path';
-import type { Service } from '../../registrator/service/service.ts';
+import type { AgentService } from '../../registrator/service/service.ts';
 
 export const INSTANCES_PER_AGENT = 10;
 export const INSTANCES_PER_SERVICE = 10;
@@ -12,7 +12,7 @@ export const PASSWORD = 'fleet-password';
 /** `password`: all agents share one user. `passwords`: each agent has its own user. `token`: they enroll. */
 export const AUTH_METHODS = ['certificate', 'password', 'passwords', 'token'] as const;
 
-export interface Plan {
+export interface FleetPlan {
   readonly agents: number;
   /** How many agents are starting at any time during the cold start. */
   readonly starting: number;
@@ -22,13 +22,13 @@ export interface Plan {
 }
 
 export const formatHostname = (agent: number): string => `host-${agent}`;
-export const resolveStateDir = ({ directory }: Plan, agent: number): string =>
+export const resolveStateDir = ({ directory }: FleetPlan, agent: number): string =>
   join(directory, 'hosts', formatHostname(agent));
-export const resolveJoinFile = ({ directory }: Plan): string => join(directory, 'agent.token');
-export const resolveUsername = ({ auth }: Plan, agent: number): string =>
+export const resolveJoinFile = ({ directory }: FleetPlan): string => join(directory, 'agent.token');
+export const resolveUsername = ({ auth }: FleetPlan, agent: number): string =>
   auth === 'passwords' ? formatHostname(agent) : 'agent';
 
-export function buildInstances(agent: number, weight = 1): Service[] {
+export function buildInstances(agent: number, weight = 1): AgentService[] {
   return Array.from({ length: INSTANCES_PER_AGENT }, (_, index) => {
     const name = `service-${Math.floor(agent / INSTANCES_PER_SERVICE)}-${index}`;
     const port = 8_000 + index;

@@ -1,17 +1,17 @@
 /** A renderer that maintains one service's upstream list. Its reload command only records each reload. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Program, startRoster } from '../support/programs.ts';
+import { type RunningProgram, startRoster } from '../support/programs.ts';
 import { LOCAL_ENDPOINTS } from './cluster.ts';
-import { INSTANCES_PER_SERVICE, PASSWORD, type Plan, POPULAR_SERVICE } from './plan.ts';
+import { type FleetPlan, INSTANCES_PER_SERVICE, PASSWORD, POPULAR_SERVICE } from './plan.ts';
 
-export interface RenderedProxy extends Program {
+export interface RenderedProxy extends RunningProgram {
   countReloads(): Promise<number>;
   /** Whether the proxy has loaded every instance with its initial weight. */
   isCurrent(): Promise<boolean>;
 }
 
-export async function startProxy({ directory }: Plan): Promise<RenderedProxy> {
+export async function startProxy({ directory }: FleetPlan): Promise<RenderedProxy> {
   const path = (name: string): string => join(directory, 'confd', name);
   const read = (name: string): Promise<string> => readFile(path(name), 'utf8').catch(() => '');
   for (const name of ['conf.d', 'templates']) await mkdir(path(name), { recursive: true });

@@ -8,16 +8,16 @@ import type { ClientOptions } from '../../client/etcd/client.ts';
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { silentLogger } from '../../lib/log/log.ts';
 import { AGENT_ENDPOINTS, resolveCertificateFiles } from './cluster.ts';
-import { type Host, startHost } from './host.ts';
-import { formatHostname, PASSWORD, type Plan, resolveJoinFile, resolveStateDir, resolveUsername } from './plan.ts';
+import { type FleetHost, startHost } from './host.ts';
+import { type FleetPlan, formatHostname, PASSWORD, resolveJoinFile, resolveStateDir, resolveUsername } from './plan.ts';
 
 const AGENTS_PER_PROGRESS_LOG = 200;
 
-const { plan, indexes } = JSON.parse(process.argv[2]!) as { plan: Plan; indexes: number[] };
+const { plan, indexes } = JSON.parse(process.argv[2]!) as { plan: FleetPlan; indexes: number[] };
 const files = resolveCertificateFiles(plan, 'agent');
 const identity = plan.auth === 'certificate' && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
 const tls = { ca: readFileSync(files.ca), ...identity };
-const hosts = new Map<number, Host>();
+const hosts = new Map<number, FleetHost>();
 const warnings = new Map<string, number>();
 const loopDelay = monitorEventLoopDelay({ resolution: 100 });
 loopDelay.enable();
@@ -40,7 +40,7 @@ function chooseConnection(index: number): ClientOptions {
   return { endpoints: AGENT_ENDPOINTS, tls, ...credentials };
 }
 
-async function start(index: number): Promise<Host> {
+async function start(index: number): Promise<FleetHost> {
   const host = await startHost(plan, index, {
     connection: chooseConnection(index),
     log,
@@ -95,9 +95,9 @@ const commands = {
   },
 };
 
-export type Commands = typeof commands;
+export type ShardCommands = typeof commands;
 
-process.on('message', ([name, argument]: [keyof Commands, number]) => {
+process.on('message', ([name, argument]: [keyof ShardCommands, number]) => {
   void Promise.resolve(commands[name](argument)).then((result) => process.send?.({ result }));
 });
 process.once('disconnect', () => process.exit());

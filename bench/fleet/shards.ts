@@ -4,15 +4,15 @@ import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { WAIT_TIMEOUT_MS } from '../agents/wait-until.ts';
 import { readProfilingFlags } from '../support/programs.ts';
-import type { Plan } from './plan.ts';
-import type { Commands } from './shard-main.ts';
+import type { FleetPlan } from './plan.ts';
+import type { ShardCommands } from './shard-main.ts';
 
 const NODE_FLAGS = ['--max-old-space-size=8192', '--max-semi-space-size=64'];
 
 export class Shards {
   readonly #children: readonly ChildProcess[];
 
-  constructor(plan: Plan) {
+  constructor(plan: FleetPlan) {
     const count = Math.min(availableParallelism(), plan.agents);
     this.#children = Array.from({ length: count }, (_, shard) => {
       const indexes = [...Array(plan.agents).keys()].filter((index) => index % count === shard);
@@ -26,10 +26,10 @@ export class Shards {
   }
 
   /** Calls must not overlap. */
-  broadcast<Name extends keyof Commands>(
+  broadcast<Name extends keyof ShardCommands>(
     name: Name,
-    ...args: Parameters<Commands[Name]>
-  ): Promise<Awaited<ReturnType<Commands[Name]>>[]> {
+    ...args: Parameters<ShardCommands[Name]>
+  ): Promise<Awaited<ReturnType<ShardCommands[Name]>>[]> {
     return Promise.all(
       this.#children.map(async (child) => {
         child.send([name, ...args]);

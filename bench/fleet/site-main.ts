@@ -1,19 +1,19 @@
 /** Runs the phases for one fleet, inside the namespaces that `command.ts` creates. Prints the outcomes as JSON. */
-import { type Outcome, PHASES } from './phases.ts';
-import type { Plan } from './plan.ts';
+import { PHASES, type PhaseOutcome } from './phases.ts';
+import type { FleetPlan } from './plan.ts';
 import { Testbed } from './testbed.ts';
 
-export interface Job {
-  readonly plan: Plan;
+export interface FleetJob {
+  readonly plan: FleetPlan;
   readonly phases: readonly string[];
   /** The minimum measurement window for each phase. */
   readonly windowsMs: readonly number[];
   readonly isVerbose: boolean;
 }
 
-const { plan, phases, windowsMs, isVerbose } = JSON.parse(process.argv[2]!) as Job;
+const { plan, phases, windowsMs, isVerbose } = JSON.parse(process.argv[2]!) as FleetJob;
 const testbed = await Testbed.start(plan);
-const outcomes: Outcome[] = [];
+const outcomes: PhaseOutcome[] = [];
 for (const [index, phase] of phases.entries()) {
   console.error(`${plan.agents} agents: ${phase}`);
   outcomes.push(await PHASES[phase]!(testbed, windowsMs[index]!));

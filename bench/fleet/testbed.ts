@@ -9,9 +9,9 @@ import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { WAIT_TIMEOUT_MS } from '../agents/wait-until.ts';
 import { readMemory } from '../support/proc.ts';
-import { type Cluster, startCluster } from './cluster.ts';
+import { type FleetCluster, startCluster } from './cluster.ts';
 import { Meter, readTotalCpuSeconds, type StoreCounts, sum } from './meter.ts';
-import { INSTANCES_PER_AGENT, type Plan } from './plan.ts';
+import { type FleetPlan, INSTANCES_PER_AGENT } from './plan.ts';
 import { type RenderedProxy, startProxy } from './proxy.ts';
 import { Shards } from './shards.ts';
 
@@ -30,14 +30,14 @@ export interface PhaseMetrics extends Counts {
 }
 
 export class Testbed {
-  readonly plan: Plan;
-  readonly cluster: Cluster;
+  readonly plan: FleetPlan;
+  readonly cluster: FleetCluster;
   readonly shards: Shards;
   readonly #proxy: RenderedProxy;
   readonly #meter: Meter;
   #deletedKeys = 0;
 
-  private constructor(plan: Plan, cluster: Cluster, proxy: RenderedProxy) {
+  private constructor(plan: FleetPlan, cluster: FleetCluster, proxy: RenderedProxy) {
     this.plan = plan;
     this.cluster = cluster;
     this.shards = new Shards(plan);
@@ -45,7 +45,7 @@ export class Testbed {
     this.#meter = new Meter(cluster.members);
   }
 
-  static async start(plan: Plan): Promise<Testbed> {
+  static async start(plan: FleetPlan): Promise<Testbed> {
     const testbed = new Testbed(plan, await startCluster(plan), await startProxy(plan));
     for (const prefix of [...LAYOUT_PREFIXES, NODES_PREFIX]) void testbed.#countDeletions(prefix);
     await testbed.shards.broadcast('takeWarnings');

@@ -11,7 +11,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import { Histogram } from '../support/histogram.ts';
 import { steadyPort } from '../support/ports.ts';
 import { readCpuSeconds, readMemory, readPreciseCpuMs } from '../support/proc.ts';
-import { type Program, startRoster } from '../support/programs.ts';
+import { type RunningProgram, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { ControlPlane } from './control-plane.ts';
 
@@ -63,7 +63,7 @@ class BenchmarkRun {
   readonly #endpoint: string;
   readonly #controlPlane: ControlPlane;
   readonly #client: Client;
-  readonly #processes: Program[] = [];
+  readonly #processes: RunningProgram[] = [];
 
   constructor(settings: Settings, directory: string, endpoint: string, controlPlane: ControlPlane) {
     this.#settings = settings;
@@ -138,7 +138,7 @@ class BenchmarkRun {
   }
 
   /** Starts a Roster process and waits until it is ready. */
-  async #start(args: readonly string[]): Promise<Program> {
+  async #start(args: readonly string[]): Promise<RunningProgram> {
     const listen = `127.0.0.1:${await steadyPort()}`;
     // The addresses are fictitious and must never be probed.
     const program = await startRoster([...args, '--no-hold-probes', '--listen', listen, '--log-level', 'warn']);
@@ -151,7 +151,7 @@ class BenchmarkRun {
     return program;
   }
 
-  async #measureIdle({ pid }: Program): Promise<void> {
+  async #measureIdle({ pid }: RunningProgram): Promise<void> {
     const { idle } = this.#settings;
     const readRevision = async (): Promise<number> => (await this.#client.txn({})).header!.revision;
     const [revision, cpuSeconds] = [await readRevision(), await readCpuSeconds(pid)];
@@ -162,7 +162,7 @@ class BenchmarkRun {
 
   async #measureChanges(
     title: string,
-    { pid }: Program,
+    { pid }: RunningProgram,
     isReady: boolean,
     count: number,
     pauseMs: number,

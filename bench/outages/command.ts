@@ -7,7 +7,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import { parseCount, parseNames } from '../support/flags.ts';
 import { findUnmetRequirement } from '../support/sandbox.ts';
 import { SYSTEMS, type SystemName } from './discovery.ts';
-import { type Job, runJob, SITE_PROGRAMS } from './job.ts';
+import { type OutageJob, runJob, SITE_PROGRAMS } from './job.ts';
 import { formatReport, formatRun, type Run } from './report.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { DEADLINE_MS, REQUESTS_PER_SECOND, SLOW_MS } from './traffic.ts';
@@ -29,7 +29,7 @@ ${Object.entries(SCENARIOS)
 const STAGGER_MS = 5_000;
 
 interface Plan {
-  readonly jobs: readonly Job[];
+  readonly jobs: readonly OutageJob[];
   readonly parallel: number;
 }
 

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { CHECK_INTERVAL, type Discovery, type Hosts, INSTANCE_PORT } from './discovery.ts';
-import type { Daemon, Host } from './host.ts';
+import type { Daemon, IsolatedHost } from './host.ts';
 
 const RENDERER_MAIN = fileURLToPath(new URL('consul-renderer.js', import.meta.url));
 const POOL_KEY = 'config/web/pool';
@@ -10,7 +10,7 @@ const POOL_KEY = 'config/web/pool';
 const SPLAY = '60s';
 
 export function startConsul({ store, services, proxy }: Hosts, program: string): Discovery {
-  const startAgent = (host: Host, settings: object): Daemon => {
+  const startAgent = (host: IsolatedHost, settings: object): Daemon => {
     const common = {
       node_name: host.name,
       bind_addr: host.address,

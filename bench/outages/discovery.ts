@@ -1,5 +1,5 @@
 /** The operations that scenarios need from a service discovery system. */
-import type { Daemon, Host } from './host.ts';
+import type { Daemon, IsolatedHost } from './host.ts';
 
 export const SYSTEMS = { roster: 'Roster', consul: 'Consul' } as const;
 export type SystemName = keyof typeof SYSTEMS;
@@ -9,9 +9,9 @@ export const INSTANCE_PORT = 3000;
 export const CHECK_INTERVAL = '1s';
 
 export interface Hosts {
-  readonly store: Host;
-  readonly services: readonly Host[];
-  readonly proxy: Host;
+  readonly store: IsolatedHost;
+  readonly services: readonly IsolatedHost[];
+  readonly proxy: IsolatedHost;
 }
 
 export interface Discovery {
@@ -21,10 +21,10 @@ export interface Discovery {
   readonly agents: readonly Daemon[];
   /** The signal that `systemctl restart` sends to an agent with the packaged unit. */
   readonly restartSignal: NodeJS.Signals;
-  drain(host: Host): Promise<void>;
+  drain(host: IsolatedHost): Promise<void>;
   /** Deletes all registrations from the store without notifying the agents. */
   deleteRegistrations(): Promise<void>;
   setPool(value: string): Promise<void>;
   /** Starts `command` under the system's supervisor, which restarts it when the pool setting changes. */
-  supervise(host: Host, command: readonly string[]): Daemon;
+  supervise(host: IsolatedHost, command: readonly string[]): Daemon;
 }

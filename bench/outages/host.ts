@@ -22,7 +22,7 @@ export async function createBridge(): Promise<void> {
   await ip('link set dev site up');
 }
 
-export class Host {
+export class IsolatedHost {
   readonly name: string;
   readonly address: string;
   readonly directory: string;
@@ -33,8 +33,8 @@ export class Host {
     this.directory = `${SITE_DIRECTORY}/${name}`;
   }
 
-  static async create(name: string, lastOctet: number): Promise<Host> {
-    const host = new Host(name, `${SUBNET}.${lastOctet}`);
+  static async create(name: string, lastOctet: number): Promise<IsolatedHost> {
+    const host = new IsolatedHost(name, `${SUBNET}.${lastOctet}`);
     mkdirSync(host.directory, { recursive: true });
     mkdirSync(LOG_DIRECTORY, { recursive: true });
     await ip(`netns add ${name}`);
@@ -55,9 +55,9 @@ export class Host {
   }
 
   /** Silently drops all packets to and from `peers`. Returns a function that heals the partition. */
-  async partitionFrom(peers: readonly Host[]): Promise<() => Promise<void>> {
+  async partitionFrom(peers: readonly IsolatedHost[]): Promise<() => Promise<void>> {
     const apply = async (action: string): Promise<void> => {
-      const sources = (hosts: readonly Host[]): string => hosts.map(({ address }) => address).join();
+      const sources = (hosts: readonly IsolatedHost[]): string => hosts.map(({ address }) => address).join();
       // Receivers drop the packets, because a rule on the sender would make its system calls fail.
       await this.run('iptables', '-w', action, 'INPUT', '-s', sources(peers), '-j', 'DROP');
       for (const peer of peers) await peer.run('iptables', '-w', action, 'INPUT', '-s', this.address, '-j', 'DROP');
@@ -74,13 +74,13 @@ export class Host {
 
 /** A long-running process on a host. */
 export class Daemon {
-  readonly #host: Host;
+  readonly #host: IsolatedHost;
   readonly #name: string;
   readonly #command: readonly string[];
   #child!: ChildProcess;
   #exited!: Promise<unknown>;
 
-  constructor(host: Host, name: string, command: readonly string[]) {
+  constructor(host: IsolatedHost, name: string, command: readonly string[]) {
     this.#host = host;
     this.#name = name;
     this.#command = command;

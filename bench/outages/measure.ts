@@ -1,10 +1,10 @@
 /** Runs one scenario on a site under traffic, and counts the failed requests. */
 import { sleep } from '../../lib/async/wait.ts';
 import { describeOverload, type MachineLoad, monitorLoad } from './overload.ts';
-import { PROXIES, type ProxyName } from './proxies.ts';
+import { type OutageProxyName, PROXIES } from './proxies.ts';
 import type { Scenario } from './scenarios.ts';
-import { areProxiesInSync, type Site, waitFor } from './site.ts';
-import { type Outcome, SLOW_MS, startTraffic } from './traffic.ts';
+import { areProxiesInSync, type OutageSite, waitFor } from './site.ts';
+import { type RequestOutcome, SLOW_MS, startTraffic } from './traffic.ts';
 
 const BASELINE_MS = 2_000;
 /** Consul's anti-entropy sync can take two minutes to restore a registration. */
@@ -23,8 +23,8 @@ export interface Counts {
   readonly failedBetween?: readonly [number, number] | undefined;
 }
 
-export interface Result {
-  readonly counts: Readonly<Record<ProxyName, Counts>>;
+export interface OutageResult {
+  readonly counts: Readonly<Record<OutageProxyName, Counts>>;
   /** Total time during which a proxy configuration did not match the set of instances that should be serving. */
   readonly incorrectSeconds: number;
   /**
@@ -37,7 +37,7 @@ export interface Result {
   readonly invalid?: string | undefined;
 }
 
-export async function measure(site: Site, scenario: Scenario, outageMs: number): Promise<Result> {
+export async function measure(site: OutageSite, scenario: Scenario, outageMs: number): Promise<OutageResult> {
   const { services, proxy } = site.hosts;
   const remaining = scenario.removesInstance ? services.slice(1) : services;
   const stopMonitor = monitorLoad();
@@ -64,7 +64,7 @@ export async function measure(site: Site, scenario: Scenario, outageMs: number):
   const failedEarly = outcomes.flat().some(({ ok, endedMs }) => !ok && endedMs < faultMs);
   const counts = Object.fromEntries(PROXIES.map(({ name }, i) => [name, countOutcomes(outcomes[i]!, faultMs)]));
   return {
-    counts: counts as Result['counts'],
+    counts: counts as OutageResult['counts'],
     incorrectSeconds,
     recovered,
     load,
@@ -72,7 +72,7 @@ export async function measure(site: Site, scenario: Scenario, outageMs: number):
   };
 }
 
-export function countOutcomes(outcomes: readonly Outcome[], faultMs: number): Counts {
+export function countOutcomes(outcomes: readonly RequestOutcome[], faultMs: number): Counts {
   const failures = outcomes.filter(({ ok }) => !ok).map(({ sentMs }) => (sentMs - faultMs) / 1000);
   return {
     sent: outcomes.length,

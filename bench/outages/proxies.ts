@@ -6,10 +6,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { SITE_DIRECTORY } from './host.ts';
 
 export const PROXY_NAMES = { nginx: 'nginx', haproxy: 'HAProxy' } as const;
-export type ProxyName = keyof typeof PROXY_NAMES;
+export type OutageProxyName = keyof typeof PROXY_NAMES;
 
 export interface ReverseProxy {
-  readonly name: ProxyName;
+  readonly name: OutageProxyName;
   readonly port: number;
   readonly file: string;
   readonly command: readonly string[];

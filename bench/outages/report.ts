@@ -1,14 +1,14 @@
 /** Formats progress lines and the final table. */
 import { formatTable } from '../report/tables.ts';
 import { SYSTEMS, type SystemName } from './discovery.ts';
-import type { Counts, Result } from './measure.ts';
+import type { Counts, OutageResult } from './measure.ts';
 import { PROXIES, PROXY_NAMES } from './proxies.ts';
 import { SCENARIOS } from './scenarios.ts';
 
 export interface Run {
   readonly scenario: string;
   readonly system: SystemName;
-  readonly result: Result | Error;
+  readonly result: OutageResult | Error;
 }
 
 export function formatRun({ scenario, system, result }: Run): string {

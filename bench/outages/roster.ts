@@ -5,7 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { CHECK_INTERVAL, type Discovery, type Hosts, INSTANCE_PORT } from './discovery.ts';
-import type { Daemon, Host } from './host.ts';
+import type { Daemon, IsolatedHost } from './host.ts';
 import { PROXIES, type ReverseProxy } from './proxies.ts';
 
 const CONFIG_PREFIX = '/config/web/';
@@ -34,7 +34,7 @@ export function startRoster({ store, services, proxy }: Hosts): Discovery {
   };
 }
 
-function startAgent(host: Host, endpoint: string): Daemon {
+function startAgent(host: IsolatedHost, endpoint: string): Daemon {
   mkdirSync(`${host.directory}/services`);
   writeFileSync(
     `${host.directory}/services/web.toml`,
@@ -45,7 +45,7 @@ function startAgent(host: Host, endpoint: string): Daemon {
   return host.start('agent', [...ROSTER, 'registrator', '--endpoints', endpoint, ...identity, ...sources]);
 }
 
-function startRenderer(host: Host, endpoint: string): void {
+function startRenderer(host: IsolatedHost, endpoint: string): void {
   const confdir = `${host.directory}/confd`;
   for (const name of ['conf.d', 'templates']) mkdirSync(`${confdir}/${name}`, { recursive: true });
   for (const proxy of PROXIES) {

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { sleep } from '../../lib/async/wait.ts';
 import { INSTANCE_PORT } from './discovery.ts';
-import type { Site } from './site.ts';
+import type { OutageSite } from './site.ts';
 
 /** Longer than Roster's default TTL of 15 s, so that a delayed expiry is counted. */
 const PAST_TTL_MS = 20_000;
@@ -21,7 +21,7 @@ export interface Scenario {
   readonly dropsPackets?: boolean;
   /** Whether the instances run under `roster exec` or consul-template. */
   readonly changesConfig?: boolean;
-  inject(site: Site, outageMs: number): Promise<unknown>;
+  inject(site: OutageSite, outageMs: number): Promise<unknown>;
 }
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {

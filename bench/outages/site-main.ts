@@ -1,14 +1,14 @@
 /** The sandbox's init process: runs the job passed as its argument and prints the result as JSON. */
 import { cpSync, existsSync, writeSync } from 'node:fs';
 import { LOG_DIRECTORY } from './host.ts';
-import type { Job } from './job.ts';
+import type { OutageJob } from './job.ts';
 import { measure } from './measure.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { startSite } from './site.ts';
 
 if (process.pid !== 1) throw new Error('a site needs its own namespaces; run npm run bench -- outages');
 
-const job = JSON.parse(process.argv[2]!) as Job;
+const job = JSON.parse(process.argv[2]!) as OutageJob;
 // The pipe closes when the benchmark exits, even after SIGKILL.
 process.stdin.on('end', () => process.exit(1)).resume();
 

@@ -4,7 +4,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import { DEFAULT_POLICY } from '../../model/rollouts/policy.ts';
 import { startConsul } from './consul.ts';
 import { type Discovery, type Hosts, INSTANCE_PORT, type SystemName } from './discovery.ts';
-import { createBridge, type Daemon, Host } from './host.ts';
+import { createBridge, type Daemon, IsolatedHost } from './host.ts';
 import { PROXIES, readListedAddresses } from './proxies.ts';
 import { startRoster } from './roster.ts';
 import { sendRequest } from './traffic.ts';
@@ -13,7 +13,7 @@ const INSTANCE_MAIN = fileURLToPath(new URL('instance.js', import.meta.url));
 const START_TIMEOUT_MS = 90_000;
 const POLL_MS = 50;
 
-export interface Site {
+export interface OutageSite {
   readonly hosts: Hosts;
   /** One instance per service host, in host order. */
   readonly instances: readonly Daemon[];
@@ -21,12 +21,16 @@ export interface Site {
 }
 
 /** Resolves once both proxies serve requests from all instances. */
-export async function startSite(system: SystemName, consulProgram: string, isSupervised: boolean): Promise<Site> {
+export async function startSite(system: SystemName, consulProgram: string, isSupervised: boolean): Promise<OutageSite> {
   await createBridge();
   const hosts: Hosts = {
-    store: await Host.create('store', 2),
-    proxy: await Host.create('proxy', 3),
-    services: [await Host.create('web1', 11), await Host.create('web2', 12), await Host.create('web3', 13)],
+    store: await IsolatedHost.create('store', 2),
+    proxy: await IsolatedHost.create('proxy', 3),
+    services: [
+      await IsolatedHost.create('web1', 11),
+      await IsolatedHost.create('web2', 12),
+      await IsolatedHost.create('web3', 13),
+    ],
   };
   const command = [process.execPath, INSTANCE_MAIN, `${INSTANCE_PORT}`];
   const plain = isSupervised ? undefined : hosts.services.map((host) => host.start('web', command));
@@ -57,7 +61,7 @@ async function startSupervised({ services }: Hosts, discovery: Discovery, comman
 }
 
 /** Whether both proxy configurations list exactly the instances on `hosts`. */
-export function areProxiesInSync(hosts: readonly Host[]): boolean {
+export function areProxiesInSync(hosts: readonly IsolatedHost[]): boolean {
   const expected = hosts.map(({ address }) => address).join();
   return PROXIES.every((proxy) => readListedAddresses(proxy).join() === expected);
 }

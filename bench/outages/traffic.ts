@@ -6,7 +6,7 @@ export const DEADLINE_MS = 5_000;
 /** The shorter of the proxies' connect timeouts, so a request that waited for a lost host counts as slow. */
 export const SLOW_MS = 500;
 
-export interface Outcome {
+export interface RequestOutcome {
   /** Both times are from `performance.now()`. */
   readonly sentMs: number;
   readonly endedMs: number;
@@ -14,7 +14,7 @@ export interface Outcome {
 }
 
 /** Sends a request on a new connection. Uses a plain socket, which takes much less CPU time than the HTTP client. */
-export function sendRequest(host: string, port: number, site?: string): Promise<Outcome> {
+export function sendRequest(host: string, port: number, site?: string): Promise<RequestOutcome> {
   const sentMs = performance.now();
   return new Promise((resolve) => {
     let response = '';
@@ -37,9 +37,9 @@ export function startTraffic(
   host: string,
   port: number,
   { perSecond = REQUESTS_PER_SECOND, site }: { perSecond?: number; site?: string } = {},
-): () => Promise<Outcome[]> {
+): () => Promise<RequestOutcome[]> {
   const startMs = performance.now();
-  const requests: Promise<Outcome>[] = [];
+  const requests: Promise<RequestOutcome>[] = [];
   const timer = setInterval(() => {
     const due = Math.floor(((performance.now() - startMs) * perSecond) / 1000);
     while (requests.length < due) requests.push(sendRequest(host, port, site));

@@ -25,7 +25,7 @@ process.once('exit', () => {
   for (const child of runningProcesses) child.kill('SIGKILL');
 });
 
-export interface RenderOptions {
+export interface RenderSetupOptions {
   readonly keys: ReadonlyMap<string, string>;
   /** Templates, keyed by target name. */
   readonly templates: ReadonlyMap<string, string>;
@@ -104,7 +104,7 @@ export class RenderSetup {
     flags = [],
     main = ROSTER_MAIN,
     fields: extraFields = {},
-  }: RenderOptions): Promise<RenderSetup> {
+  }: RenderSetupOptions): Promise<RenderSetup> {
     const store = await startServers('roster', 1);
     const directory = await mkdtemp(join(tmpdir(), 'roster-bench-render-'));
     try {

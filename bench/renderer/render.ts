@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Histogram } from '../support/histogram.ts';
-import { diffTotals, type RenderOptions, RenderSetup, type Totals } from './render-setup.ts';
+import { diffTotals, RenderSetup, type RenderSetupOptions, type Totals } from './render-setup.ts';
 
 const WARM_UP_CHANGES = 20;
 const BURST_PUTS = 1_000;
@@ -37,7 +37,7 @@ let baselineBuild: string | undefined;
 
 /** Prints the row that `measure` returns, preceded by the baseline build's row if there is one. */
 async function measureAndPrint(
-  options: RenderOptions,
+  options: RenderSetupOptions,
   measure: (setup: RenderSetup) => Promise<Cell[]>,
 ): Promise<void> {
   const measureRow = async (main?: string): Promise<Cell[]> => {

@@ -1,9 +1,9 @@
 /** Performance goals, and their evaluation against a run. */
-import type { Measurement, Metrics, Workload } from '../support/measurement.ts';
+import type { Measurement, Workload, WorkloadMetrics } from '../support/measurement.ts';
 import { OPEN_LOOP_PUTS } from '../workloads/put.ts';
 import { collectValues, compareServers, computeRatios, filterMeasurements } from './summary.ts';
 
-export type Verdict = 'met' | 'missed' | 'failed' | 'not measured';
+type Verdict = 'met' | 'missed' | 'failed' | 'not measured';
 
 export interface GoalRow {
   readonly what: string;
@@ -96,7 +96,7 @@ function evaluateRatioGoal(
   measurements: readonly Measurement[],
   what: string,
   filter: Partial<Workload>,
-  metric: keyof Metrics,
+  metric: keyof WorkloadMetrics,
   bounds: Bounds,
 ): GoalRow {
   const { ratio } = compareServers(measurements, filter, metric);
@@ -115,7 +115,7 @@ function evaluateLargestStoreGoal(
   measurements: readonly Measurement[],
   what: string,
   work: string,
-  metric: keyof Metrics,
+  metric: keyof WorkloadMetrics,
   atMost: number,
 ): GoalRow {
   const sizes = filterMeasurements(measurements, { work }).map((measurement) => measurement.keys);

@@ -1,5 +1,5 @@
 /** Scaling charts: each plots one metric against one workload parameter. */
-import type { Measurement, Metrics, Workload } from '../support/measurement.ts';
+import type { Measurement, Workload, WorkloadMetrics } from '../support/measurement.ts';
 import { compareServers, listWorkloads } from './summary.ts';
 import { type Chart, renderLineChart } from './svg.ts';
 
@@ -13,7 +13,7 @@ interface GrowthChartSpec {
   readonly xLabel: string;
   readonly yLabel: string;
   readonly wanted: Partial<Workload>;
-  readonly metric: keyof Metrics;
+  readonly metric: keyof WorkloadMetrics;
   /** Converts the metric to the plotted value. */
   readonly transform?: (value: number, work: Workload) => number;
 }

@@ -4,7 +4,7 @@
  */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
-import type { Results } from '../support/measurement.ts';
+import type { BenchmarkResults } from '../support/measurement.ts';
 import { findLatestResults, formatFile, readResults } from '../support/results.ts';
 import { renderGrowthCharts } from './growth.ts';
 import {
@@ -60,13 +60,13 @@ export function replaceGeneratedSection(page: string, text: string): string {
 }
 
 /** Formats a user-facing summary of a run as Markdown. */
-export function formatRunSummary(results: Results): string {
+export function formatRunSummary(results: BenchmarkResults): string {
   const [machine] = describeMachine(results).split(';');
   return `${formatSummaryTable(results.measurements)}\n\n${machine}.`;
 }
 
 /** Formats the full run as Markdown. Plots are linked from the `plots` directory next to the page. */
-export function formatFullReport(results: Results): string {
+export function formatFullReport(results: BenchmarkResults): string {
   const { measurements } = results;
   const failed = listFailures(measurements);
   const plots = [...renderGrowthCharts(measurements)].map(([name, { title }]) => `![${title}](plots/${name}.svg)`);

@@ -1,8 +1,8 @@
 /** Aggregates measurements across rounds into one value per server, plus their ratio. */
 import { median } from '../support/histogram.ts';
-import type { Measurement, Metrics, Subject, Workload } from '../support/measurement.ts';
+import type { Measurement, Subject, Workload, WorkloadMetrics } from '../support/measurement.ts';
 
-export interface Comparison {
+interface Comparison {
   /** Medians across rounds. When comparing against another checkout, that checkout takes etcd's place. */
   readonly etcd: number | undefined;
   readonly roster: number | undefined;
@@ -15,7 +15,11 @@ export function filterMeasurements(measurements: readonly Measurement[], filter:
   return measurements.filter((measurement) => fields.every(([name, value]) => measurement[name] === value));
 }
 
-export function collectValues(measurements: readonly Measurement[], server: Subject, metric: keyof Metrics): number[] {
+export function collectValues(
+  measurements: readonly Measurement[],
+  server: Subject,
+  metric: keyof WorkloadMetrics,
+): number[] {
   return measurements.flatMap((measurement) => {
     const value = measurement.server === server ? measurement.figures[metric] : undefined;
     return value === undefined ? [] : [value];
@@ -25,7 +29,7 @@ export function collectValues(measurements: readonly Measurement[], server: Subj
 export function compareServers(
   measurements: readonly Measurement[],
   filter: Partial<Workload>,
-  metric: keyof Metrics,
+  metric: keyof WorkloadMetrics,
 ): Comparison {
   const found = filterMeasurements(measurements, filter);
   const computeServerMedian = (server: Subject): number | undefined =>
@@ -38,7 +42,7 @@ export function compareServers(
 }
 
 /** Returns the Roster-to-etcd ratio for each round of one workload. */
-export function computeRatios(found: readonly Measurement[], metric: keyof Metrics): number[] {
+export function computeRatios(found: readonly Measurement[], metric: keyof WorkloadMetrics): number[] {
   const rounds = [...new Set(found.map(({ round }) => round))];
   return rounds.flatMap((round) => {
     const roundMeasurements = found.filter((measurement) => measurement.round === round);

@@ -1,6 +1,6 @@
 /** Renders line charts as self-contained SVG, with a logarithmic x axis. */
 
-export interface Series {
+export interface ChartSeries {
   readonly name: string;
   /** Sorted by x, which is always positive. */
   readonly points: readonly (readonly [x: number, y: number])[];
@@ -12,7 +12,7 @@ export interface Chart {
   readonly yLabel: string;
   /** Makes the y axis logarithmic, which requires positive values. By default, it is linear and starts at zero. */
   readonly isLogY?: boolean;
-  readonly series: readonly Series[];
+  readonly series: readonly ChartSeries[];
 }
 
 const WIDTH = 560;
@@ -75,7 +75,7 @@ function buildLogAxis(values: readonly number[]): Axis {
 }
 
 function renderSeries(
-  { name, points }: Series,
+  { name, points }: ChartSeries,
   color: string,
   labelY: number,
   scaleX: (x: number) => number,

@@ -1,5 +1,5 @@
 /** Formats a run's results as Markdown tables that are also readable in a terminal. */
-import type { Measurement, Metrics, Results, Workload } from '../support/measurement.ts';
+import type { BenchmarkResults, Measurement, Workload, WorkloadMetrics } from '../support/measurement.ts';
 import { describeWorkload } from '../workloads/compare.ts';
 import { evaluateGoals, type GoalRow, THROUGHPUT_GOALS } from './goals.ts';
 import { collectValues, compareServers, computeMedian, filterMeasurements, listWorkloads } from './summary.ts';
@@ -66,7 +66,7 @@ export function formatThroughputTable(measurements: readonly Measurement[]): str
     (work) => !isSmallPutWorkload(work) && compareServers(measurements, work, 'perSecond').roster !== undefined,
   );
   const rows = workloads.map((work) => {
-    const formatMetric = (name: keyof Metrics): string => {
+    const formatMetric = (name: keyof WorkloadMetrics): string => {
       const { etcd, roster } = compareServers(measurements, work, name);
       return `${formatNumber(etcd)} / ${formatNumber(roster)}`;
     };
@@ -92,7 +92,7 @@ export function formatThroughputTable(measurements: readonly Measurement[]): str
 /** Tabulates memory, disk usage and startup time by key count. */
 export function formatSizeTable(measurements: readonly Measurement[]): string {
   const rows = listWorkloads(filterMeasurements(measurements, { work: 'stored keys' })).map(({ keys }) => {
-    const mib = (name: keyof Metrics): string => {
+    const mib = (name: keyof WorkloadMetrics): string => {
       const { etcd, roster } = compareServers(measurements, { work: 'stored keys', keys }, name);
       return [etcd, roster].map((value) => formatNumber(value === undefined ? undefined : value / MIB)).join(' / ');
     };
@@ -108,11 +108,11 @@ export function formatSizeTable(measurements: readonly Measurement[]): string {
 export function formatInterferenceTable(measurements: readonly Measurement[]): string {
   const workloads = listWorkloads(measurements).filter(isSmallPutWorkload);
   const rows = workloads.map((work) => {
-    const formatMetric = (name: keyof Metrics): string => {
+    const formatMetric = (name: keyof WorkloadMetrics): string => {
       const { etcd, roster } = compareServers(measurements, work, name);
       return `${formatNumber(etcd)} / ${formatNumber(roster)}`;
     };
-    const loop = (name: keyof Metrics): string => formatNumber(compareServers(measurements, work, name).roster);
+    const loop = (name: keyof WorkloadMetrics): string => formatNumber(compareServers(measurements, work, name).roster);
     const latencies = [formatMetric('p50Ms'), formatMetric('p99Ms'), formatMetric('maxMs')];
     return [work.work, ...latencies, formatMetric('tookSeconds'), loop('loopP999Ms'), loop('loopMaxMs')];
   });
@@ -152,7 +152,7 @@ export function listFailures(measurements: readonly Measurement[]): string[] {
   );
 }
 
-export function describeMachine({ machine, startedAt, tookSeconds, quick }: Results): string {
+export function describeMachine({ machine, startedAt, tookSeconds, quick }: BenchmarkResults): string {
   const { cores, processor, memoryBytes, kernel, node, etcd } = machine;
   const gib = (memoryBytes / 1024 ** 3).toFixed(0);
   return (

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, lstatSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { buildNginxFlags } from './application.ts';
-import { type RunningProxy, STATE_DIRECTORY } from './proxies.ts';
+import { type BenchmarkedProxy, STATE_DIRECTORY } from './proxies.ts';
 import { type GoalProxy, TRIAL_DIRECTORY } from './trial.ts';
 import type { Waiter } from './waits.ts';
 
@@ -50,7 +50,7 @@ export function savePreviousState(): void {
 /** Removes the route of `newHost` from the running proxy, and adds it again. Leaves the renderer suspended. */
 export async function measureBaseline(
   name: GoalProxy,
-  proxy: RunningProxy,
+  proxy: BenchmarkedProxy,
   wait: Waiter,
   newHost: string,
 ): Promise<{ checkMs: number; reloadMs: number }> {

@@ -5,8 +5,8 @@ import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { parseCount, parseNames } from '../support/flags.ts';
 import { findUnmetRequirement, runInSandbox, SANDBOX_ENV } from '../support/sandbox.ts';
-import { formatProgress, formatReport, type Series } from './report.ts';
-import { PROXIES, type ProxyName, type Result, type Trial } from './trial.ts';
+import { formatProgress, formatReport, type ProxyRounds } from './report.ts';
+import { PROXIES, type RoutingProxyName, type RoutingResult, type RoutingTrial } from './trial.ts';
 
 const DEFAULT_HOSTS = '10,4000';
 /** Caddy's reloads are too slow for thousands of hosts. */
@@ -26,7 +26,7 @@ const WAITS_MAX = 9;
 const TRIAL_OVERHEAD_MS = 180_000;
 
 interface Plan {
-  readonly series: readonly Omit<Series, 'rounds'>[];
+  readonly series: readonly Omit<ProxyRounds, 'rounds'>[];
   readonly rounds: number;
   readonly timeoutMs: number;
   readonly logDirectory: string | undefined;
@@ -83,16 +83,16 @@ function parseHosts(list: string): number[] {
   return [...new Set(list.split(','))].map((text) => parseCount('--hosts', text)).sort((a, b) => a - b);
 }
 
-function readVersion(proxy: ProxyName): string {
+function readVersion(proxy: RoutingProxyName): string {
   const flag = proxy === 'nginx' || proxy === 'haproxy' ? '-v' : 'version';
   const { stdout, stderr } = spawnSync(proxy, [flag], { env: SANDBOX_ENV, encoding: 'utf8' });
   return /\d+\.\d+\.\d+/.exec(stdout + stderr)?.[0] ?? '(unknown version)';
 }
 
 /** Each round runs every trial once, so that a slow period on the host affects all of them. */
-async function runTrials(plan: Plan): Promise<Series[]> {
+async function runTrials(plan: Plan): Promise<ProxyRounds[]> {
   const { timeoutMs, logDirectory } = plan;
-  const all = plan.series.map((series) => ({ ...series, rounds: [] as Result[] }));
+  const all = plan.series.map((series) => ({ ...series, rounds: [] as RoutingResult[] }));
   const total = all.length * plan.rounds;
   const startMs = performance.now();
   let finished = 0;
@@ -110,8 +110,8 @@ async function runTrials(plan: Plan): Promise<Series[]> {
   return all;
 }
 
-function runTrial(trial: Trial): Promise<Result> {
-  return runInSandbox<Result>(TRIAL_MAIN, trial, WAITS_MAX * trial.timeoutMs + TRIAL_OVERHEAD_MS).catch(
-    ({ message }: Error): Result => ({ metrics: {}, failures: [{ kind: 'error', message }] }),
+function runTrial(trial: RoutingTrial): Promise<RoutingResult> {
+  return runInSandbox<RoutingResult>(TRIAL_MAIN, trial, WAITS_MAX * trial.timeoutMs + TRIAL_OVERHEAD_MS).catch(
+    ({ message }: Error): RoutingResult => ({ metrics: {}, failures: [{ kind: 'error', message }] }),
   );
 }

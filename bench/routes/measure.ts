@@ -4,8 +4,8 @@ import { median } from '../support/histogram.ts';
 import { formatHost, startApplication } from './application.ts';
 import { measureBaseline, savePreviousState } from './baseline.ts';
 import { startCpuMeter } from './processes.ts';
-import { type RunningProxy, startProxy } from './proxies.ts';
-import { type Failure, hasGoals, type Metrics, type Result, type Trial } from './trial.ts';
+import { type BenchmarkedProxy, startProxy } from './proxies.ts';
+import { hasGoals, type ProxyMetrics, type RoutingResult, type RoutingTrial, type TrialFailure } from './trial.ts';
 import { Waiter, WaitTimeout } from './waits.ts';
 import { parseWrkReport, runWrk } from './wrk.ts';
 
@@ -15,9 +15,9 @@ const NEW_ROUTES = 3;
 /** Traefik delays a change that follows another within 2 s. */
 const TRAEFIK_THROTTLE_MS = 2_500;
 
-export async function measure(trial: Trial): Promise<Result> {
-  const metrics: Metrics = {};
-  const failures: Failure[] = [];
+export async function measure(trial: RoutingTrial): Promise<RoutingResult> {
+  const metrics: ProxyMetrics = {};
+  const failures: TrialFailure[] = [];
   const recordFailure = (error: Error): void =>
     void failures.push({ kind: error instanceof WaitTimeout ? 'timeout' : 'error', message: error.message });
   const [lastHost, newHost] = [formatHost(trial.hosts - 1), formatHost(trial.hosts + NEW_ROUTES - 1)];
@@ -43,7 +43,7 @@ export async function measure(trial: Trial): Promise<Result> {
   return { metrics, failures };
 }
 
-async function measureLoad(proxy: RunningProxy, host: string): Promise<Metrics> {
+async function measureLoad(proxy: BenchmarkedProxy, host: string): Promise<ProxyMetrics> {
   await runWrk(proxy.port, host, WARM_UP_SECONDS);
   const readCpuMs = await startCpuMeter(() => proxy.listPids());
   const { requests, perSecond } = parseWrkReport(await runWrk(proxy.port, host, LOAD_SECONDS));

@@ -12,15 +12,15 @@ import {
 } from '../../model/services/layout.ts';
 import { sendInBatches } from '../support/batches.ts';
 import { steadyPort } from '../support/ports.ts';
-import { type ProgramOptions, startProgram, startRoster } from '../support/programs.ts';
+import { type StartProgramOptions, startProgram, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
 import { formatHost, formatService } from './application.ts';
 import { listDescendants } from './processes.ts';
-import { TRIAL_DIRECTORY, type Trial } from './trial.ts';
+import { type RoutingTrial, TRIAL_DIRECTORY } from './trial.ts';
 
 export const STATE_DIRECTORY = join(TRIAL_DIRECTORY, 'state');
 
-export interface RunningProxy {
+export interface BenchmarkedProxy {
   readonly port: number;
   /** The process that applies route changes: the renderer, or Traefik itself. */
   readonly controllerPid: number;
@@ -31,7 +31,7 @@ export interface RunningProxy {
 }
 
 /** Does not wait until the routes are served. The processes end with the sandbox. */
-export function startProxy(trial: Trial, applicationPort: number): Promise<RunningProxy> {
+export function startProxy(trial: RoutingTrial, applicationPort: number): Promise<BenchmarkedProxy> {
   const options = { quiet: true, stderrFd: trial.logFile === undefined ? undefined : openSync(trial.logFile, 'w') };
   return (trial.proxy === 'traefik' ? startTraefik : startRenderer)(trial, applicationPort, options);
 }
@@ -39,10 +39,10 @@ export function startProxy(trial: Trial, applicationPort: number): Promise<Runni
 const listNumbers = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
 
 async function startRenderer(
-  { proxy, hosts }: Trial,
+  { proxy, hosts }: RoutingTrial,
   applicationPort: number,
-  options: ProgramOptions,
-): Promise<RunningProxy> {
+  options: StartProgramOptions,
+): Promise<BenchmarkedProxy> {
   const { members } = await startServers('roster', 1);
   const endpoint = `http://127.0.0.1:${members[0]!.port}`;
   const register = (numbers: readonly number[]): Promise<void> =>
@@ -78,7 +78,11 @@ export function buildPuts(n: number, port: number): object[] {
   }));
 }
 
-async function startTraefik({ hosts }: Trial, applicationPort: number, options: ProgramOptions): Promise<RunningProxy> {
+async function startTraefik(
+  { hosts }: RoutingTrial,
+  applicationPort: number,
+  options: StartProgramOptions,
+): Promise<BenchmarkedProxy> {
   const directory = join(TRIAL_DIRECTORY, 'dynamic');
   const routers: Record<string, object> = {};
   const services: Record<string, object> = {};

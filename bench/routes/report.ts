@@ -1,20 +1,20 @@
 /** Formats the trials as progress lines, and as a Markdown table of medians and goals. */
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { median } from '../support/histogram.ts';
-import { type Failure, hasGoals, type Metrics, type ProxyName, type Result } from './trial.ts';
+import { hasGoals, type ProxyMetrics, type RoutingProxyName, type RoutingResult, type TrialFailure } from './trial.ts';
 
 const CPU_RATIO_MAX = 1.5;
 /** Applies to the proxy's own check and reload, if they are slower than Traefik. */
 const BASELINE_FACTOR = 1.5;
 
-const TITLES: Readonly<Record<ProxyName, string>> = {
+const TITLES: Readonly<Record<RoutingProxyName, string>> = {
   nginx: 'nginx',
   haproxy: 'HAProxy',
   caddy: 'Caddy',
   traefik: 'Traefik',
 };
 
-const UNITS: Readonly<Record<keyof Metrics, string>> = {
+const UNITS: Readonly<Record<keyof ProxyMetrics, string>> = {
   perSecond: 'requests/s',
   cpuUs: 'µs of CPU per request',
   newRouteMs: 'ms to a new route',
@@ -35,26 +35,27 @@ const HEAD = [
 ];
 
 /** The rounds of one proxy with one number of hosts. */
-export interface Series {
-  readonly proxy: ProxyName;
+export interface ProxyRounds {
+  readonly proxy: RoutingProxyName;
   readonly version: string;
   readonly hosts: number;
-  readonly rounds: readonly Result[];
+  readonly rounds: readonly RoutingResult[];
 }
 
-const describeSeries = ({ proxy, hosts }: Series): string => `${TITLES[proxy]}, ${hosts.toLocaleString('en')} hosts`;
+const describeSeries = ({ proxy, hosts }: ProxyRounds): string =>
+  `${TITLES[proxy]}, ${hosts.toLocaleString('en')} hosts`;
 
-const describeFailure = ({ kind, message }: Failure): string => `${kind}: ${message.trim().replace(/\s+/g, ' ')}`;
+const describeFailure = ({ kind, message }: TrialFailure): string => `${kind}: ${message.trim().replace(/\s+/g, ' ')}`;
 
-export function formatProgress(series: Series, { metrics, failures }: Result): string {
+export function formatProgress(series: ProxyRounds, { metrics, failures }: RoutingResult): string {
   const parts = [
-    ...Object.entries(metrics).map(([name, value]) => `${formatNumber(value)} ${UNITS[name as keyof Metrics]}`),
+    ...Object.entries(metrics).map(([name, value]) => `${formatNumber(value)} ${UNITS[name as keyof ProxyMetrics]}`),
     ...failures.map(describeFailure),
   ];
   return `${describeSeries(series)}: ${parts.join(', ')}`;
 }
 
-export function formatReport(all: readonly Series[]): string {
+export function formatReport(all: readonly ProxyRounds[]): string {
   const rows = all.map((series) => [
     `${TITLES[series.proxy]} ${series.version}`,
     series.hosts.toLocaleString('en'),
@@ -75,11 +76,11 @@ export function formatReport(all: readonly Series[]): string {
   return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`;
 }
 
-function collectValues({ rounds }: Series, metric: keyof Metrics): number[] {
+function collectValues({ rounds }: ProxyRounds, metric: keyof ProxyMetrics): number[] {
   return rounds.flatMap(({ metrics }) => metrics[metric] ?? []);
 }
 
-function formatMedian(series: Series, metric: keyof Metrics): string {
+function formatMedian(series: ProxyRounds, metric: keyof ProxyMetrics): string {
   const { rounds } = series;
   const values = collectValues(series, metric);
   if (values.length === 0) {
@@ -92,12 +93,12 @@ function formatMedian(series: Series, metric: keyof Metrics): string {
 }
 
 /** Returns NaN unless every round has the metric, because the missing rounds may be the slowest. */
-function computeCompleteMedian(series: Series, metric: keyof Metrics): number {
+function computeCompleteMedian(series: ProxyRounds, metric: keyof ProxyMetrics): number {
   const values = collectValues(series, metric);
   return values.length === series.rounds.length ? median(values) : Number.NaN;
 }
 
-function formatCpuRatio(series: Series, all: readonly Series[]): string {
+function formatCpuRatio(series: ProxyRounds, all: readonly ProxyRounds[]): string {
   const fewest = all.filter(({ proxy }) => proxy === series.proxy).sort((a, b) => a.hosts - b.hosts)[0]!;
   if (series === fewest) return '-';
   const ratio = computeCompleteMedian(series, 'cpuUs') / computeCompleteMedian(fewest, 'cpuUs');
@@ -105,7 +106,7 @@ function formatCpuRatio(series: Series, all: readonly Series[]): string {
   return hasGoals(series.proxy) ? `${formatNumber(ratio)} ${formatVerdict(ratio, CPU_RATIO_MAX)}` : formatNumber(ratio);
 }
 
-function formatLimit(series: Series, all: readonly Series[]): string {
+function formatLimit(series: ProxyRounds, all: readonly ProxyRounds[]): string {
   const traefik = all.find(({ proxy, hosts }) => proxy === 'traefik' && hosts === series.hosts);
   if (!hasGoals(series.proxy) || traefik === undefined) return '-';
   const traefikMs = computeCompleteMedian(traefik, 'newRouteMs');

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { writeSync } from 'node:fs';
 import { measure } from './measure.ts';
-import { TRIAL_DIRECTORY, type Trial } from './trial.ts';
+import { type RoutingTrial, TRIAL_DIRECTORY } from './trial.ts';
 
 if (process.pid !== 1) throw new Error('a trial needs its own namespaces; run npm run bench -- routes');
 
@@ -11,5 +11,5 @@ process.stdin.on('end', () => process.exit(1)).resume();
 Object.assign(process.env, { HOME: TRIAL_DIRECTORY, TMPDIR: TRIAL_DIRECTORY });
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
 
-writeSync(1, JSON.stringify(await measure(JSON.parse(process.argv[2]!) as Trial)));
+writeSync(1, JSON.stringify(await measure(JSON.parse(process.argv[2]!) as RoutingTrial)));
 process.exit();

@@ -1,17 +1,17 @@
 /** A trial measures one proxy with one number of hosts, once. */
 
 export const PROXIES = ['nginx', 'haproxy', 'caddy', 'traefik'] as const;
-export type ProxyName = (typeof PROXIES)[number];
+export type RoutingProxyName = (typeof PROXIES)[number];
 
 /** The goals apply to these proxies, whose own check and reload are measured too. */
 export type GoalProxy = 'nginx' | 'haproxy';
-export const hasGoals = (proxy: ProxyName): proxy is GoalProxy => proxy === 'nginx' || proxy === 'haproxy';
+export const hasGoals = (proxy: RoutingProxyName): proxy is GoalProxy => proxy === 'nginx' || proxy === 'haproxy';
 
 /** The sandbox's private tmpfs. */
 export const TRIAL_DIRECTORY = '/run';
 
-export interface Trial {
-  readonly proxy: ProxyName;
+export interface RoutingTrial {
+  readonly proxy: RoutingProxyName;
   readonly hosts: number;
   /** Limits each wait. */
   readonly timeoutMs: number;
@@ -19,7 +19,7 @@ export interface Trial {
   readonly logFile?: string | undefined;
 }
 
-export interface Metrics {
+export interface ProxyMetrics {
   readonly perSecond?: number;
   /** The proxy's CPU time per request. */
   readonly cpuUs?: number;
@@ -28,13 +28,13 @@ export interface Metrics {
   readonly reloadMs?: number;
 }
 
-export interface Failure {
+export interface TrialFailure {
   readonly kind: 'timeout' | 'error';
   readonly message: string;
 }
 
-export interface Result {
+export interface RoutingResult {
   /** Omits whatever a failure prevented or invalidated. */
-  readonly metrics: Metrics;
-  readonly failures: readonly Failure[];
+  readonly metrics: ProxyMetrics;
+  readonly failures: readonly TrialFailure[];
 }

@@ -3,7 +3,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import { readProcess } from '../../lib/process/process-table.ts';
 import { isServed } from './application.ts';
 import { startCpuMeter } from './processes.ts';
-import type { RunningProxy } from './proxies.ts';
+import type { BenchmarkedProxy } from './proxies.ts';
 
 const POLL_MS = 10;
 /** Longer than the 100 ms for which nginx's old workers still accept connections after a reload. */
@@ -16,10 +16,10 @@ const BUSY_WINDOWS_MAX = 6;
 export class WaitTimeout extends Error {}
 
 export class Waiter {
-  readonly #proxy: RunningProxy;
+  readonly #proxy: BenchmarkedProxy;
   readonly timeoutMs: number;
 
-  constructor(proxy: RunningProxy, timeoutMs: number) {
+  constructor(proxy: BenchmarkedProxy, timeoutMs: number) {
     this.#proxy = proxy;
     this.timeoutMs = timeoutMs;
   }

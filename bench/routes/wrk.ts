@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 const CONNECTIONS = 16;
 const EXIT_TIMEOUT_MS = 30_000;
 
-export interface Load {
+export interface WrkResult {
   readonly requests: number;
   readonly perSecond: number;
 }
@@ -17,7 +17,7 @@ export async function runWrk(port: number, host: string, seconds: number): Promi
 }
 
 /** Throws if any request failed, because failures are cheaper than proxied requests. */
-export function parseWrkReport(report: string): Load {
+export function parseWrkReport(report: string): WrkResult {
   const failures = report.match(/(?:Socket errors|Non-2xx).*/g);
   if (failures !== null) throw new Error(`wrk reported failed requests: ${failures.join('; ')}`);
   const requests = Number(/(\d+) requests in/.exec(report)?.[1]);

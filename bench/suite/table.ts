@@ -13,7 +13,7 @@ import {
   formatThroughputTable,
   listFailures,
 } from '../report/tables.ts';
-import { createWorkload, type Measurement, type Results, readMachineInfo } from '../support/measurement.ts';
+import { type BenchmarkResults, createWorkload, type Measurement, readMachineInfo } from '../support/measurement.ts';
 import { RESULTS_DIRECTORY, saveResults } from '../support/results.ts';
 import { type ServerName, serverNames } from '../support/servers.ts';
 import { generatorSection } from '../workloads/generator.ts';
@@ -22,12 +22,12 @@ import { leaseSection } from '../workloads/lease.ts';
 import { putSections } from '../workloads/put.ts';
 import { rangeSections } from '../workloads/range.ts';
 import { restoreSection } from '../workloads/restore.ts';
-import { recordFailure, type Scale, type Section, type SectionRun } from '../workloads/section.ts';
+import { type BenchmarkSection, recordFailure, type Scale, type SectionRun } from '../workloads/section.ts';
 import { sizesSection } from '../workloads/sizes.ts';
 import { txnSection } from '../workloads/txn.ts';
 import { watchSection } from '../workloads/watch.ts';
 
-const sections: readonly Section[] = [
+const sections: readonly BenchmarkSection[] = [
   generatorSection,
   ...putSections,
   ...rangeSections,
@@ -109,11 +109,11 @@ export async function benchTable(args: string[]): Promise<void> {
 }
 
 async function runSections(
-  selected: readonly Section[],
+  selected: readonly BenchmarkSection[],
   scale: Scale,
   servers: readonly ServerName[],
   { quick, folder, before }: { quick: boolean } & Pick<SectionRun, 'folder' | 'before'>,
-): Promise<Results> {
+): Promise<BenchmarkResults> {
   const startMs = performance.now();
   const startedAt = new Date().toISOString();
   const measurements: Measurement[] = [];
@@ -161,14 +161,14 @@ function printFailures(measurements: readonly Measurement[]): void {
   if (failed.length > 0) console.log(`Failures:\n${failed.map((text) => `- ${text}`).join('\n')}\n`);
 }
 
-function printComparison({ measurements }: Results): void {
+function printComparison({ measurements }: BenchmarkResults): void {
   console.log('\nCells show before / now.\n');
   for (const format of [formatThroughputTable, formatSizeTable, formatInterferenceTable])
     console.log(`${format(measurements)}\n`);
   printFailures(measurements);
 }
 
-function printSummary(results: Results, path: string): void {
+function printSummary(results: BenchmarkResults, path: string): void {
   const { measurements } = results;
   console.log(`\n${describeMachine(results)}\n`);
   console.log(`${formatGoalTable(measurements)}\n`);

@@ -32,7 +32,7 @@ export interface LoadOptions {
   readonly kinds: readonly [CallKind, ...CallKind[]];
 }
 
-export interface RunOptions {
+interface RunOptions {
   /** Runs an open loop at this many calls per second. The default is a closed loop. */
   readonly perSecond?: number;
   /** The run fails if no response arrives for this long. Default: one minute. */

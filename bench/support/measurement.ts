@@ -17,7 +17,7 @@ export interface Workload {
   readonly watchers: number;
 }
 
-export interface Metrics {
+export interface WorkloadMetrics {
   /** Requests or delivered events per second. */
   perSecond?: number;
   p50Ms?: number;
@@ -43,12 +43,12 @@ export type Subject = ServerName | 'generator';
 export interface Measurement extends Workload {
   readonly server: Subject;
   readonly round: number;
-  readonly figures: Metrics;
+  readonly figures: WorkloadMetrics;
   /** The reason the measurement failed, if it did. */
   readonly error?: string;
 }
 
-export interface Machine {
+interface Machine {
   readonly cores: number;
   readonly processor: string;
   readonly memoryBytes: number;
@@ -57,7 +57,7 @@ export interface Machine {
   readonly etcd: string;
 }
 
-export interface Results {
+export interface BenchmarkResults {
   readonly startedAt: string;
   readonly tookSeconds: number;
   readonly quick: boolean;
@@ -70,8 +70,11 @@ export function createWorkload(name: string, parameters: Partial<Omit<Workload, 
 }
 
 /** `cpuSeconds` is the CPU time that the servers used during the run. */
-export function computeMetrics({ perSecond, latencyMs, generatorCpuPart }: LoadResult, cpuSeconds?: number): Metrics {
-  const metrics: Metrics = {
+export function computeMetrics(
+  { perSecond, latencyMs, generatorCpuPart }: LoadResult,
+  cpuSeconds?: number,
+): WorkloadMetrics {
+  const metrics: WorkloadMetrics = {
     perSecond,
     p50Ms: latencyMs.percentile(0.5),
     p99Ms: latencyMs.percentile(0.99),

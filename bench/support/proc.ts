@@ -6,7 +6,7 @@ import { join } from 'node:path';
 const TICKS_PER_SECOND = 100;
 const STAT_BLOCK_BYTES = 512;
 
-export interface Memory {
+interface Memory {
   readonly residentBytes: number;
   /** Peak resident memory so far. */
   readonly peakBytes: number;

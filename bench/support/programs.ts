@@ -17,12 +17,12 @@ process.once('exit', () => {
   for (const child of runningProcesses) child.kill('SIGKILL');
 });
 
-export interface Program {
+export interface RunningProgram {
   readonly pid: number;
   stop(): Promise<void>;
 }
 
-export interface ProgramOptions {
+export interface StartProgramOptions {
   /** Data to write to stdin. */
   readonly input?: string;
   /** Environment variables to add to the inherited environment. */
@@ -37,8 +37,8 @@ export interface ProgramOptions {
 export async function startProgram(
   program: string,
   args: readonly string[],
-  { input = '', env, quiet = false, stderrFd }: ProgramOptions = {},
-): Promise<Program> {
+  { input = '', env, quiet = false, stderrFd }: StartProgramOptions = {},
+): Promise<RunningProgram> {
   const child = spawn(program, args, {
     stdio: ['pipe', 'ignore', stderrFd ?? (quiet ? 'ignore' : 'inherit')],
     env: { ...process.env, ...env },
@@ -57,13 +57,13 @@ export async function startProgram(
   };
 }
 
-export interface RosterOptions extends ProgramOptions {
+export interface RosterOptions extends StartProgramOptions {
   /** The built checkout to run instead of this one. */
   readonly checkout?: string | undefined;
 }
 
 /** Starts a `roster` subcommand. */
-export function startRoster(args: readonly string[], options?: RosterOptions): Promise<Program> {
+export function startRoster(args: readonly string[], options?: RosterOptions): Promise<RunningProgram> {
   const main = resolveEntryPoint('server', options?.checkout);
   return startProgram(process.execPath, [...readProfilingFlags(), main, ...args], options);
 }

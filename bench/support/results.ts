@@ -3,12 +3,12 @@ import { execFile } from 'node:child_process';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { Results } from './measurement.ts';
+import type { BenchmarkResults } from './measurement.ts';
 
 export const RESULTS_DIRECTORY = 'bench/results';
 
 /** Returns the path of the saved file. */
-export async function saveResults(results: Results, directory = RESULTS_DIRECTORY): Promise<string> {
+export async function saveResults(results: BenchmarkResults, directory = RESULTS_DIRECTORY): Promise<string> {
   await mkdir(directory, { recursive: true });
   const name = `${results.startedAt.slice(0, 16).replaceAll(':', '')}${results.quick ? '-quick' : ''}.json`;
   const path = join(directory, name);
@@ -33,8 +33,8 @@ function roundFloats(_key: string, value: unknown): unknown {
   return typeof value === 'number' && !Number.isInteger(value) ? Number(value.toPrecision(4)) : value;
 }
 
-export async function readResults(path: string): Promise<Results> {
-  return JSON.parse(await readFile(path, 'utf8')) as Results;
+export async function readResults(path: string): Promise<BenchmarkResults> {
+  return JSON.parse(await readFile(path, 'utf8')) as BenchmarkResults;
 }
 
 /** Returns the path of the latest full run, or undefined if there is none. */

@@ -108,7 +108,7 @@ export interface ClusterUnderTest {
   stop(): Promise<void>;
 }
 
-export interface ServerOptions {
+interface ServerOptions {
   /** Parent of the data directories, preferably on a real disk. Default: the system temporary directory. */
   readonly folder?: string | undefined;
   /** Additional flags for every member. */

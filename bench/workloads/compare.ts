@@ -1,6 +1,6 @@
 /** Runs the same load against each of a section's servers, alternating between them for several rounds. */
 import type { LoadResult } from '../support/load.ts';
-import { computeMetrics, type Metrics, type Workload } from '../support/measurement.ts';
+import { computeMetrics, type Workload, type WorkloadMetrics } from '../support/measurement.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
 import {
   computeWarmUpSeconds,
@@ -80,7 +80,7 @@ async function compareWithReusedLoads(
     }
     for (let round = 0; round < scale.rounds; round++) {
       for (const [cluster, prepared] of loads) {
-        const measure = (): Promise<Metrics> => measureRun(cluster, prepared, scale.seconds * 1000);
+        const measure = (): Promise<WorkloadMetrics> => measureRun(cluster, prepared, scale.seconds * 1000);
         if (!(await measureAndRecord(run, what, cluster.name, round, measure))) dropLoad(loads, cluster);
       }
     }
@@ -94,7 +94,7 @@ function dropLoad(loads: Map<ClusterUnderTest, PreparedLoad>, cluster: ClusterUn
   loads.delete(cluster);
 }
 
-async function measureRun(cluster: ClusterUnderTest, prepared: PreparedLoad, ms: number): Promise<Metrics> {
+async function measureRun(cluster: ClusterUnderTest, prepared: PreparedLoad, ms: number): Promise<WorkloadMetrics> {
   const before = await readClusterCpuSeconds(cluster);
   const result = await withTimeout(ms + GRACE_MS, 'the run', prepared.run(ms));
   const cpuSeconds = (await readClusterCpuSeconds(cluster)) - before;

@@ -6,9 +6,9 @@ import { computeMetrics, createWorkload } from '../support/measurement.ts';
 import { readCpuSeconds } from '../support/proc.ts';
 import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
 import { createPutCalls } from './put.ts';
-import { computeWarmUpSeconds, measureAndRecord, type Section } from './section.ts';
+import { type BenchmarkSection, computeWarmUpSeconds, measureAndRecord } from './section.ts';
 
-export const generatorSection: Section = {
+export const generatorSection: BenchmarkSection = {
   name: 'generator',
   estimateSeconds: (scale) => 1 + scale.clients.length * (computeWarmUpSeconds(scale) + scale.seconds),
   async run(run) {

@@ -11,16 +11,16 @@ import { populateStore } from '../support/fill.ts';
 import { encodeCallHeaders, GrpcConnection } from '../support/grpc-connection.ts';
 import { Lister } from '../support/lister.ts';
 import { Load } from '../support/load.ts';
-import { computeMetrics, createWorkload, type Metrics, type Workload } from '../support/measurement.ts';
+import { computeMetrics, createWorkload, type Workload, type WorkloadMetrics } from '../support/measurement.ts';
 import { readMemory } from '../support/proc.ts';
 import { CONNECTIONS_MAX, PUT_PATH, VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest, MemberUnderTest } from '../support/servers.ts';
 import { callOnce, fetchStatus } from '../support/status.ts';
 import { createPutCalls } from './put.ts';
 import {
+  type BenchmarkSection,
   measureAndRecord,
   readClusterCpuSeconds,
-  type Section,
   type SectionRun,
   withEachCluster,
   withTimeout,
@@ -49,7 +49,7 @@ function encodeSmallPut(client: number): Uint8Array {
 /** An operation that runs concurrently with the puts. Resolves when it completes. */
 type BackgroundOperation = (member: MemberUnderTest) => Promise<unknown>;
 
-export const interferenceSection: Section = {
+export const interferenceSection: BenchmarkSection = {
   name: 'calm',
   estimateSeconds: ({ revisions, seconds, rounds }) =>
     2 * (revisions / WRITES_PER_SECOND + rounds * (seconds + 6) + 40),
@@ -106,7 +106,7 @@ async function measurePhase(
   load: Load,
   seconds: number,
   operation: BackgroundOperation | undefined,
-): Promise<Metrics> {
+): Promise<WorkloadMetrics> {
   const member = cluster.members[0]!;
   const cpuBefore = await readClusterCpuSeconds(cluster);
   member.startLoopMonitor();

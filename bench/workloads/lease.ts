@@ -15,7 +15,7 @@ import type { ClusterUnderTest } from '../support/servers.ts';
 import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
 import { prepareUnaryLoad } from './put.ts';
 import { RoundTrips } from './round-trips.ts';
-import { estimateLoadSeconds, type Section, withAllClusters } from './section.ts';
+import { type BenchmarkSection, estimateLoadSeconds, withAllClusters } from './section.ts';
 
 /** Long enough that no lease expires during a run. */
 const TTL_SECONDS = 3600n;
@@ -100,7 +100,7 @@ class LeaseRenewer {
   }
 }
 
-export const leaseSection: Section = {
+export const leaseSection: BenchmarkSection = {
   name: 'lease',
   estimateSeconds: (scale) => estimateLoadSeconds(scale, 1 + KEEP_ALIVE_CLIENTS.length) + 4,
   run: (run) =>

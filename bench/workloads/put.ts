@@ -6,7 +6,7 @@ import { createWorkload } from '../support/measurement.ts';
 import { CONNECTIONS_MAX, KEY_SPACE, PUT_PATH, VALUE_BYTES, WARM_UP, warmUp } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
 import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
-import { estimateLoadSeconds, type Section, type SectionRun, withAllClusters } from './section.ts';
+import { type BenchmarkSection, estimateLoadSeconds, type SectionRun, withAllClusters } from './section.ts';
 
 const CLIENTS = 100;
 /** Open-loop rate, low enough for both servers to sustain easily. */
@@ -54,7 +54,7 @@ async function warmUpAll({ scale }: SectionRun, clusters: readonly ClusterUnderT
   for (const cluster of clusters) await warmUp(cluster, seconds);
 }
 
-function createPutSection(nodes: number): Section {
+function createPutSection(nodes: number): BenchmarkSection {
   return {
     name: nodes === 1 ? 'put' : `put-${nodes}`,
     estimateSeconds: (scale) => estimateLoadSeconds(scale, scale.clients.length, nodes) + 2 * WARM_UP.seconds,
@@ -67,7 +67,7 @@ function createPutSection(nodes: number): Section {
   };
 }
 
-const valueSizeSection: Section = {
+const valueSizeSection: BenchmarkSection = {
   name: 'put-values',
   estimateSeconds: (scale) => estimateLoadSeconds(scale, scale.valueBytes.length),
   run: (run) =>
@@ -78,7 +78,7 @@ const valueSizeSection: Section = {
     }),
 };
 
-const openLoopSection: Section = {
+const openLoopSection: BenchmarkSection = {
   name: 'put-open',
   estimateSeconds: (scale) => estimateLoadSeconds({ ...scale, seconds: scale.openSeconds }, 1) + 2 * WARM_UP.seconds,
   run: (run) =>
@@ -91,7 +91,7 @@ const openLoopSection: Section = {
     }),
 };
 
-export const putSections: readonly Section[] = [
+export const putSections: readonly BenchmarkSection[] = [
   createPutSection(1),
   createPutSection(3),
   valueSizeSection,

@@ -10,7 +10,7 @@ import { createWorkload } from '../support/measurement.ts';
 import { VALUE_BYTES } from '../support/puts.ts';
 import { type Comparison, runComparison } from './compare.ts';
 import { prepareUnaryLoad } from './put.ts';
-import type { Section, SectionRun } from './section.ts';
+import type { BenchmarkSection, SectionRun } from './section.ts';
 import { estimateLoadSeconds, withAllClusters } from './section.ts';
 
 const STORED_KEYS = 100_000;
@@ -61,7 +61,7 @@ function createRangeComparison(nodes: number, { keys, clients, serializable }: R
   };
 }
 
-function createRangeSection(nodes: number, cases: readonly RangeCase[]): Section {
+function createRangeSection(nodes: number, cases: readonly RangeCase[]): BenchmarkSection {
   return {
     name: nodes === 1 ? 'range' : `range-${nodes}`,
     estimateSeconds: (scale) => estimateLoadSeconds(scale, cases.length, nodes) + 2 * nodes * FILL_SECONDS,
@@ -75,7 +75,7 @@ function createRangeSection(nodes: number, cases: readonly RangeCase[]): Section
   };
 }
 
-export const rangeSections: readonly Section[] = [
+export const rangeSections: readonly BenchmarkSection[] = [
   createRangeSection(1, ONE_NODE_CASES),
   createRangeSection(3, THREE_NODE_CASES),
 ];

@@ -4,13 +4,13 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Load } from '../support/load.ts';
-import { computeMetrics, createWorkload, type Metrics } from '../support/measurement.ts';
+import { computeMetrics, createWorkload, type WorkloadMetrics } from '../support/measurement.ts';
 import { readMemory } from '../support/proc.ts';
 import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest, MemberUnderTest } from '../support/servers.ts';
 import { fetchStatus, findLeader, waitForCatchUp } from '../support/status.ts';
 import { createPutCalls } from './put.ts';
-import { measureAndRecord, type Section, withEachCluster } from './section.ts';
+import { type BenchmarkSection, measureAndRecord, withEachCluster } from './section.ts';
 
 const BACKLOG_CLIENTS = 200;
 const CLIENTS = 10;
@@ -21,7 +21,7 @@ const POLL_MS = 10;
 /** Rough write rate, used only to estimate the section's duration. */
 const ESTIMATED_PUTS_PER_SECOND = 6000;
 
-export const restoreSection: Section = {
+export const restoreSection: BenchmarkSection = {
   name: 'restore',
   estimateSeconds: ({ missedPuts }) => 2 * (missedPuts / ESTIMATED_PUTS_PER_SECOND + 25),
   run: (run) => {
@@ -38,7 +38,7 @@ async function measureRestore(
   cluster: ClusterUnderTest,
   missedPuts: number,
   progress: (text: string) => void,
-): Promise<Metrics> {
+): Promise<WorkloadMetrics> {
   const leader = await findLeader(cluster.members);
   const follower = cluster.members.find((member) => member !== leader)!;
   const ports = cluster.members.filter((member) => member !== follower).map(({ port }) => port);
@@ -60,7 +60,7 @@ async function measureRestore(
     const shouldContinue = (): boolean => tookSeconds === undefined;
     const [result] = await Promise.all([smallPutLoad.run(shouldContinue, { perSecond: PUTS_PER_SECOND }), catchingUp]);
     const loops = [await leader.stopLoopMonitor(), await follower.stopLoopMonitor()];
-    const metrics: Metrics = { ...computeMetrics(result), tookSeconds: tookSeconds! };
+    const metrics: WorkloadMetrics = { ...computeMetrics(result), tookSeconds: tookSeconds! };
     metrics.peakBytes = (await readMemory(follower.pid)).peakBytes;
     for (const loop of loops) {
       if (loop === undefined) continue;

@@ -2,7 +2,7 @@
  * A suite section: a group of workloads with dedicated servers. A failure is recorded without stopping the section. The
  * suite (bench/suite/table.ts) sets the order and scale of the sections.
  */
-import type { Measurement, Metrics, Subject, Workload } from '../support/measurement.ts';
+import type { Measurement, Subject, Workload, WorkloadMetrics } from '../support/measurement.ts';
 import { readCpuSeconds } from '../support/proc.ts';
 import { type ClusterUnderTest, type ServerName, startServers } from '../support/servers.ts';
 
@@ -37,7 +37,7 @@ export interface SectionRun {
   progress(text: string): void;
 }
 
-export interface Section {
+export interface BenchmarkSection {
   readonly name: string;
   estimateSeconds(scale: Scale): number;
   run(run: SectionRun): Promise<void>;
@@ -103,7 +103,7 @@ export async function measureAndRecord(
   workload: Workload,
   server: Subject,
   round: number,
-  measure: () => Promise<Metrics>,
+  measure: () => Promise<WorkloadMetrics>,
 ): Promise<boolean> {
   try {
     run.record({ ...workload, server, round, figures: await measure() });

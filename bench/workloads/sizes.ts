@@ -5,12 +5,12 @@ import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
 import { formatFillKey, populateStore } from '../support/fill.ts';
-import { createWorkload, type Metrics } from '../support/measurement.ts';
+import { createWorkload, type WorkloadMetrics } from '../support/measurement.ts';
 import { readDiskUsage, readMemory } from '../support/proc.ts';
 import { VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest, MemberUnderTest } from '../support/servers.ts';
 import { callOnce } from '../support/status.ts';
-import { measureAndRecord, type Section, type SectionRun, withEachCluster } from './section.ts';
+import { type BenchmarkSection, measureAndRecord, type SectionRun, withEachCluster } from './section.ts';
 
 const SETTLE_MS = 3000;
 const POLL_MS = 5;
@@ -20,7 +20,7 @@ const RESTART_COUNT = 3;
 const KEYS_PER_SECOND = 15_000;
 const OVERHEAD_SECONDS = 25;
 
-export const sizesSection: Section = {
+export const sizesSection: BenchmarkSection = {
   name: 'sizes',
   estimateSeconds: ({ sizes }) => 2 * sizes.reduce((sum, keys) => sum + keys / KEYS_PER_SECOND + OVERHEAD_SECONDS, 0),
   async run(run) {
@@ -49,7 +49,7 @@ async function measureSize(run: SectionRun, cluster: ClusterUnderTest, keys: num
 }
 
 /** Measures the time from process start to the first linearizable read, with a warm page cache. */
-async function measureRestart(member: MemberUnderTest, keys: number): Promise<Metrics> {
+async function measureRestart(member: MemberUnderTest, keys: number): Promise<WorkloadMetrics> {
   await member.stop('SIGTERM');
   const startMs = performance.now();
   member.start();

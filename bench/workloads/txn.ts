@@ -19,7 +19,7 @@ import { callOnce } from '../support/status.ts';
 import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
 import { createPutCalls, prepareUnaryLoad, randomKey } from './put.ts';
 import { createRangeCalls } from './range.ts';
-import { estimateLoadSeconds, type Scale, type Section, withAllClusters } from './section.ts';
+import { type BenchmarkSection, estimateLoadSeconds, type Scale, withAllClusters } from './section.ts';
 
 const TXN_PATH = rpcs.txn.path;
 const CLIENTS = 100;
@@ -143,7 +143,7 @@ function createComparisons(scale: Scale): Comparison[] {
   ];
 }
 
-export const txnSection: Section = {
+export const txnSection: BenchmarkSection = {
   name: 'txn',
   estimateSeconds: (scale) => estimateLoadSeconds(scale, 5) + 2 * FILL_SECONDS,
   run: (run) =>

@@ -12,7 +12,7 @@ import { CONNECTIONS_MAX, PUT_PATH, VALUE_BYTES } from '../support/puts.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
 import { type Comparison, type PreparedLoad, runComparison } from './compare.ts';
 import { RoundTrips } from './round-trips.ts';
-import { estimateLoadSeconds, type Scale, type Section, withAllClusters, withTimeout } from './section.ts';
+import { type BenchmarkSection, estimateLoadSeconds, type Scale, withAllClusters, withTimeout } from './section.ts';
 import { scanWatchResponse } from './watch-scan.ts';
 
 /** Models a client that multiplexes its watches over a stream. */
@@ -154,7 +154,7 @@ function createComparisons(scale: Scale): Comparison[] {
   return [...scale.watchers.map((watchers) => fanOut(1, watchers)), fanOut(1000, 10)];
 }
 
-export const watchSection: Section = {
+export const watchSection: BenchmarkSection = {
   name: 'watch',
   estimateSeconds: (scale) => estimateLoadSeconds(scale, scale.watchers.length + 1) + 2 * CREATE_SECONDS,
   run: (run) =>

@@ -22,7 +22,7 @@ export interface WatchOptions {
 export type Change = (Entry & GapFlag & { readonly type: 'put' }) | DeleteChange;
 
 /** All watched entries at a single revision. */
-export interface Listing {
+export interface WatchSnapshot {
   readonly entries: readonly Entry[];
   readonly revision: number;
 }
@@ -65,7 +65,7 @@ const ENTRY_FORMAT: ListedItemFormat<Entry, Entry> = {
 export async function* streamChanges(
   transport: HttpTransport,
   key: string,
-  list: (at?: number) => Promise<Listing>,
+  list: (at?: number) => Promise<WatchSnapshot>,
   { prefix = false, initial = false, authors = false, signal }: WatchOptions,
 ): AsyncGenerator<Change, void> {
   const watch = `?watch${prefix ? '&prefix' : ''}${authors ? '&authors' : ''}`;

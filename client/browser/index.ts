@@ -2,7 +2,7 @@
 
 import { type Author, UNKNOWN_AUTHOR } from '../options/authorship.ts';
 import { createOptionValidator, type OptionAliases, type OptionNames } from '../options/option-names.ts';
-import { type Change, type Listing, streamChanges, type WatchOptions } from './changes.ts';
+import { type Change, streamChanges, type WatchOptions, type WatchSnapshot } from './changes.ts';
 import { decodeKey, type Entry, parseAuthorField, toEntry, type WireKeyValue } from './entry.ts';
 import { type ConnectionOptions, HttpTransport, type RequestOptions, StoreError } from './requests.ts';
 
@@ -192,7 +192,7 @@ export class BrowserClient {
     return streamChanges(this.#transport, key, list, options);
   }
 
-  async #listPrefix(prefix: string, options: EntryOptions, atRevision?: number): Promise<Listing> {
+  async #listPrefix(prefix: string, options: EntryOptions, atRevision?: number): Promise<WatchSnapshot> {
     const entries: Entry[] = [];
     let revision = 0;
     for await (const page of this.#fetchPages(prefix, options, atRevision)) {
@@ -206,14 +206,14 @@ export class BrowserClient {
    * Reads a single key as a listing. A prefix query cannot do this, because matching only one key would require an
    * explicit range end.
    */
-  async #listSingleKey(key: string, { signal, authors }: EntryOptions, atRevision?: number): Promise<Listing> {
+  async #listSingleKey(key: string, { signal, authors }: EntryOptions, atRevision?: number): Promise<WatchSnapshot> {
     const get = (query: string) => this.#transport.send(this.#transport.buildUrl(key, query), signal ? { signal } : {});
     const revision = atRevision ?? ((await (await get('?count'))!.json()) as { revision: number }).revision;
     const response = await get(`?rev=${revision}${buildHistoryQuery({ authors })}`);
     return { entries: response === undefined ? [] : [toEntry((await response.json()) as WireKeyValue)], revision };
   }
 
-  async *#fetchPages(prefix: string, options: EntryOptions, atRevision?: number): AsyncGenerator<Listing, void> {
+  async *#fetchPages(prefix: string, options: EntryOptions, atRevision?: number): AsyncGenerator<WatchSnapshot, void> {
     const { signal } = options;
     const start = atRevision === undefined ? buildHistoryQuery({ at: options.at }) : `&rev=${atRevision}`;
     for (let cursor: string | undefined = ''; cursor !== undefined; ) {

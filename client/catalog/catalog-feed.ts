@@ -13,7 +13,7 @@ import { onAbort, withChildSignal } from '../../lib/async/wait.ts';
 import { type InstanceKey, parseRegistration, splitInstanceKey } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
-import type { Registration, TrackedInstance } from '../../model/holds/tracked-instance.ts';
+import type { StoredRegistration, TrackedInstance } from '../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
@@ -355,7 +355,7 @@ export class CatalogFeed {
     return this.#deps.isSoleSource?.(this, name) ?? true;
   }
 
-  #findRecord(key: InstanceKey): Registration | undefined {
+  #findRecord(key: InstanceKey): StoredRegistration | undefined {
     const tracked = this.#deps.reader.state.findList(key)?.instances.get(key.id);
     return tracked?.records.find(({ prefix }) => prefix === key.prefix);
   }

@@ -26,7 +26,7 @@ import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
 import { decodeText } from '../kv/key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import type { MirrorClient } from '../mirror/mirror.ts';
-import { type Probe, probeTcp } from '../transport/tcp-probe.ts';
+import { type ConnectProbe, probeTcp } from '../transport/tcp-probe.ts';
 import { BUMPED_REVISIONS_MIN } from '../watch/checkpoint.ts';
 import { CatalogSaver, type CatalogStorage, loadCatalog } from './catalog-storage.ts';
 import { Prober } from './prober.ts';
@@ -46,7 +46,7 @@ const TIMER_MS_MAX = 3_600_000;
 export interface HoldOptions {
   /** Maximum hold duration, or 0 to disable holds. Default: 24 hours, or 5 minutes without probes. */
   readonly maxMs?: number | undefined;
-  readonly probe?: Probe | false | undefined;
+  readonly probe?: ConnectProbe | false | undefined;
   readonly storage?: CatalogStorage | undefined;
 }
 

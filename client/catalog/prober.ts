@@ -3,7 +3,7 @@ import type { ProbeResult } from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import type { TrackedInstance } from '../../model/holds/tracked-instance.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
-import type { Probe } from '../transport/tcp-probe.ts';
+import type { ConnectProbe } from '../transport/tcp-probe.ts';
 
 export const PROBE_INTERVAL_MS = 5_000;
 const PROBE_JITTER_MS = 1_000;
@@ -20,14 +20,14 @@ interface Target {
 }
 
 export class Prober {
-  readonly #probe: Probe;
+  readonly #probe: ConnectProbe;
   readonly #onResult: OnResult;
   readonly #stop = new AbortController();
   readonly #targets = new Map<string, Target>();
   readonly #dueTargets = new Set<Target>();
   #activeProbeCount = 0;
 
-  constructor(probe: Probe, onResult: OnResult) {
+  constructor(probe: ConnectProbe, onResult: OnResult) {
     this.#probe = probe;
     this.#onResult = onResult;
   }

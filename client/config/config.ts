@@ -13,17 +13,17 @@ import { sleep, withChildSignal } from '../../lib/async/wait.ts';
 import { belongsToLayer, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlainObject } from '../../model/config/tree.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
-import type { Instance } from '../../model/releases/canary.ts';
+import type { CanaryCandidate } from '../../model/releases/canary.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { KEY_SYNTAX, listSchemaLayers } from '../../model/schemas/schema.ts';
 import { checkName, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
 import { isDenial, rethrowWithDeniedRange } from '../kv/denial.ts';
-import { decodeText, type KeyRange, prefixRange } from '../kv/key.ts';
+import { decodeText, prefixRange, type RequestRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { type RangeList, readAndConfirm, toLists, waitForChange } from '../mirror/mirror.ts';
-import type { Fallback, ReleaseSubscription } from './release-subscription.ts';
+import type { FallbackRelease, ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { validate, validateDecrypted } from './validation.ts';
 
@@ -102,8 +102,8 @@ export class Config<T = ConfigTree> extends Live<T> {
   /** The most recently read keys. */
   #latestSnapshot: Snapshot | undefined;
   /** The rejected drift and its fallback. Cleared when the keys change. */
-  #drift: { readonly layers: Snapshot['layers']; readonly reason: Error; readonly stable: Fallback } | undefined;
-  readonly #instance: Instance | undefined;
+  #drift: { readonly layers: Snapshot['layers']; readonly reason: Error; readonly stable: FallbackRelease } | undefined;
+  readonly #instance: CanaryCandidate | undefined;
   /** Undefined if no instance name was given, or if the user lacks permission to read releases. */
   #releases: ReleaseSubscription | undefined;
   /** Re-evaluates the latest keys without rereading them. */
@@ -344,7 +344,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     keepReads(this.#client, service, `${hostname()}:${process.pid}:${++reportedConfigCount}`, keys, { signal });
   }
 
-  async #read(signal: AbortSignal): Promise<{ snapshot: Snapshot; lists: (RangeList & KeyRange)[] }> {
+  async #read(signal: AbortSignal): Promise<{ snapshot: Snapshot; lists: (RangeList & RequestRange)[] }> {
     const prefixes = [...this.#prefixes, ...this.#schemaPrefixes];
     const ranges = prefixes.map((prefix) => ({ ...createDefaultMessage(RangeRequest), ...prefixRange(prefix) }));
     const success = [...ranges, ...(this.#releases?.ranges() ?? [])].map((request_range) => ({ request_range }));
@@ -388,7 +388,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   }
 }
 
-function parseInstance({ instance, labels }: ConfigOptions<unknown>): Instance | undefined {
+function parseInstance({ instance, labels }: ConfigOptions<unknown>): CanaryCandidate | undefined {
   if (instance !== undefined) checkName('instance', instance);
   const isLabels = typeof labels === 'object' && labels !== null;
   if (labels !== undefined && !(isLabels && Object.values(labels).every((value) => typeof value === 'string'))) {

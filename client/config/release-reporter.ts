@@ -6,7 +6,7 @@ import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Rejection } from '../../model/release-report.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
-import type { Instance } from '../../model/releases/canary.ts';
+import type { CanaryCandidate } from '../../model/releases/canary.ts';
 import {
   type ApplicationReport,
   formatSubscriberKey,
@@ -21,7 +21,7 @@ import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
 /** Instances that receive a release at the same time spread their reports over this window. */
 const JITTER_MS = 2_000;
 
-export type ReportingInstance = Instance & Pick<SubscriberReport, 'restartsAtOnce' | 'instances'>;
+export type ReportingInstance = CanaryCandidate & Pick<SubscriberReport, 'restartsAtOnce' | 'instances'>;
 
 /** One reporter per client and instance name. */
 const reporters = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();

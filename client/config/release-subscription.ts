@@ -16,7 +16,7 @@ import {
   type Outcome,
   REDACTED_REASON,
 } from '../../model/releases/assignment.ts';
-import type { Instance } from '../../model/releases/canary.ts';
+import type { CanaryCandidate } from '../../model/releases/canary.ts';
 import { describeDeletion, isDeleted } from '../../model/releases/deletion.ts';
 import { formatCanaryKey, formatConfigurationKey } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
@@ -37,7 +37,7 @@ interface LayerAssignment extends Assignment {
 }
 
 /** Released values for an application that cannot start with the current keys. */
-export interface Fallback {
+export interface FallbackRelease {
   readonly state: Snapshot;
   /** The release number for each prefix. */
   readonly runs: ReadonlyMap<string, number>;
@@ -46,7 +46,7 @@ export interface Fallback {
 export class ReleaseSubscription {
   readonly #client: KeyCalls;
   readonly #prefixes: readonly string[];
-  readonly #instance: Instance;
+  readonly #instance: CanaryCandidate;
   readonly #reporter: ReleaseReporter;
   readonly #skippedKeys = new SkippedKeys((first) =>
     warnAboutSkippedKeys({ ...first, key: byteStringToUtf8(first.key) }),
@@ -59,7 +59,7 @@ export class ReleaseSubscription {
   readonly #failedCanaries = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
   #closed: Promise<void> | undefined;
   #lastWarning: string | undefined;
-  #fallbackRuns: Fallback['runs'] | undefined;
+  #fallbackRuns: FallbackRelease['runs'] | undefined;
 
   constructor(client: KeyCalls, prefixes: readonly string[], instance: ReportingInstance, service: string | undefined) {
     this.#service = service;
@@ -141,7 +141,7 @@ export class ReleaseSubscription {
    * Returns fallbacks in order of preference: the stable releases, then each prefix rolled back individually, then all
    * prefixes rolled back.
    */
-  async loadFallbacks({ revision, layers }: Snapshot, signal: AbortSignal): Promise<Fallback[]> {
+  async loadFallbacks({ revision, layers }: Snapshot, signal: AbortSignal): Promise<FallbackRelease[]> {
     const load = async (prefix: string, release: number) => {
       const layer = release === 0 ? undefined : await this.#loadLayer(prefix, release, signal);
       return layer === undefined || layer instanceof Error ? undefined : { release, layer };
@@ -153,7 +153,7 @@ export class ReleaseSubscription {
       })),
     );
     if (found.every(({ stable, previous }) => stable.release === 0 && previous === undefined)) return [];
-    const build = (isRolledBack: (i: number) => boolean): Fallback => {
+    const build = (isRolledBack: (i: number) => boolean): FallbackRelease => {
       const chosen = found.map(({ stable, previous }, i) => (isRolledBack(i) ? (previous ?? stable) : stable));
       const runs = new Map(chosen.map(({ release, layer }) => [layer.prefix, release]));
       return { state: { revision, layers: layers.map((layer, i) => chosen[i]?.layer ?? layer) }, runs };
@@ -163,7 +163,7 @@ export class ReleaseSubscription {
   }
 
   /** Must be called before {@link recordOutcome} if the application started with a fallback. */
-  recordFallback(runs: Fallback['runs']): void {
+  recordFallback(runs: FallbackRelease['runs']): void {
     this.#fallbackRuns = runs;
   }
 

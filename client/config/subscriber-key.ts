@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { Backoff } from '../../lib/async/wait.ts';
 import type { SubscriberReport } from '../../model/releases/report.ts';
-import type { Member } from '../../model/rollouts/records.ts';
+import type { RolloutMember } from '../../model/rollouts/records.ts';
 import type { EtcdClient } from '../kv/api.ts';
 import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
 import { ManagedKeys } from '../presence/kept-keys.ts';
@@ -41,7 +41,7 @@ export class SubscriberKey extends ManagedKeys {
     return isDenial(this.problem);
   }
 
-  update(report: Omit<SubscriberReport, 'process'> & { readonly rollout?: Member }): void {
+  update(report: Omit<SubscriberReport, 'process'> & { readonly rollout?: RolloutMember }): void {
     const text = JSON.stringify({ ...report, process: PROCESS_ID });
     if (text === this.#text) return;
     this.#text = text;

@@ -5,7 +5,7 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { readFileOrEmpty } from '../../lib/files/read-file.ts';
-import { classifyOrigin, type Machine, readMachineId, toOrigin } from '../../lib/host/machine-id.ts';
+import { classifyOrigin, type MachineIdentity, readMachineId, toOrigin } from '../../lib/host/machine-id.ts';
 import { isString, parseObjectOrEmpty } from '../../model/json.ts';
 import { saveStateFile } from './host-state.ts';
 
@@ -14,7 +14,7 @@ export interface NameOwner {
   readonly program: string;
 }
 
-const readMachine = (): Machine => ({ host: hostname(), machineId: readMachineId() });
+const readMachine = (): MachineIdentity => ({ host: hostname(), machineId: readMachineId() });
 const toPath = ({ stateDir, program }: NameOwner): string => join(stateDir, `node-${program}`);
 
 /** Returns the saved name, or the hostname if there is none or the directory comes from another machine. */

@@ -58,7 +58,7 @@ import type { Credentials } from '../transport/login.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
 import { Watch } from '../watch/watch.ts';
-import { WatchHub } from '../watch/watch-hub.ts';
+import { WatchMultiplexer } from '../watch/watch-hub.ts';
 import { formatDefaultAuthor } from './author-name.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 
@@ -94,7 +94,7 @@ export class Client extends KeyCalls {
   readonly #endpoints: EndpointSet;
   readonly #timeoutMs: number;
   readonly #dialTimeoutMs: number;
-  readonly #watches: WatchHub;
+  readonly #watches: WatchMultiplexer;
   readonly #leases: LeaseKeeper;
   readonly #lifetime = new AbortController();
   readonly #options: ClientOptions;
@@ -119,7 +119,7 @@ export class Client extends KeyCalls {
     endpointSets.set(this, this.#endpoints);
     this.#timeoutMs = options.timeoutMs ?? 5_000;
     this.#dialTimeoutMs = options.dialTimeoutMs ?? 2_000;
-    this.#watches = new WatchHub(this.#endpoints, async (key, call) => {
+    this.#watches = new WatchMultiplexer(this.#endpoints, async (key, call) => {
       const { header } = await this.range({ key, count_only: true }, call);
       return header?.revision ?? 0;
     });

@@ -1,7 +1,7 @@
 /** Looks up the authors of changes that the caller already has. Only Roster stores record authors. */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { AuthorKind, CHANGES_MAX, type Author as WireAuthor } from '../../core/wire/history.ts';
+import { AuthorKind, type AuthorRecord, CHANGES_MAX } from '../../core/wire/history.ts';
 import type { CallTarget } from '../kv/api.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { type Author, UNKNOWN_AUTHOR } from '../options/authorship.ts';
@@ -13,7 +13,7 @@ const AUTHOR_KINDS: ReadonlyMap<number, Author['kind']> = new Map([
   [LEASE, 'lease'],
 ]);
 
-export function toAuthor(wire: WireAuthor | undefined): Author {
+export function toAuthor(wire: AuthorRecord | undefined): Author {
   if (wire === undefined || wire.time_ms === 0) return UNKNOWN_AUTHOR;
   const { time_ms, name, kind, reason, token } = wire;
   return {

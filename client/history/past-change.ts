@@ -1,7 +1,7 @@
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Author } from '../options/authorship.ts';
 
-export interface PastChange {
+export interface HistoryRecord {
   readonly type: 'put' | 'delete';
   readonly key: ByteString;
   readonly revision: number;
@@ -11,7 +11,7 @@ export interface PastChange {
 }
 
 export interface HistoryPage {
-  readonly changes: readonly PastChange[];
+  readonly changes: readonly HistoryRecord[];
   /** Pass this as `cursor` to fetch the next page. Empty on the last page. */
   readonly next: string;
 }

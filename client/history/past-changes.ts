@@ -9,7 +9,7 @@ import { isInternalRecord } from '../../model/records/system-keys.ts';
 import type { CallTarget } from '../kv/api.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { isHistoryUnsupported, toAuthor } from './authors.ts';
-import type { HistoryPage, PastChange } from './past-change.ts';
+import type { HistoryPage, HistoryRecord } from './past-change.ts';
 import { replayChanges } from './watched-changes.ts';
 
 export interface PastChangesOptions {
@@ -61,4 +61,4 @@ export async function* listPastChanges(
   }
 }
 
-const isUserChange = ({ key }: PastChange): boolean => !isInternalRecord(key);
+const isUserChange = ({ key }: HistoryRecord): boolean => !isInternalRecord(key);

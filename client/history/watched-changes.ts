@@ -5,7 +5,7 @@ import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire
 import type { CallTarget, WatchItem } from '../kv/api.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { UNKNOWN_AUTHOR } from '../options/authorship.ts';
-import type { HistoryPage, PastChange } from './past-change.ts';
+import type { HistoryPage, HistoryRecord } from './past-change.ts';
 
 /** Interval between watch progress requests. */
 const PROGRESS_MS = 50;
@@ -40,7 +40,7 @@ export async function* replayChanges(
 }
 
 /** Returns the cursor for the position just before `all[index]`: its revision and its offset within that revision. */
-function formatCursor(all: readonly PastChange[], index: number): string {
+function formatCursor(all: readonly HistoryRecord[], index: number): string {
   const { revision } = all[index]!;
   return `${revision}.${index - all.findIndex((change) => change.revision === revision)}`;
 }
@@ -58,7 +58,7 @@ async function readAllChanges(
   range: Range,
   minRevision: number,
   callOptions: CallTarget,
-): Promise<PastChange[]> {
+): Promise<HistoryRecord[]> {
   const current = await client.range({ ...range, keys_only: true, limit: 1 }, callOptions);
   const last = current.header?.revision ?? 0;
   // For a single existing key, the replay can stop at its last modification.
@@ -71,7 +71,7 @@ async function readAllChanges(
   }
 
   /** Returns the latest change to each existing key whose history has been compacted. */
-  async function readCompactedKeys(before: number): Promise<PastChange[]> {
+  async function readCompactedKeys(before: number): Promise<HistoryRecord[]> {
     const { kvs } = await client.range(
       {
         ...range,
@@ -95,8 +95,8 @@ async function collectEvents(
   range: Range,
   { from, end, last: currentRevision }: { from: number; end: number; last: number },
   { signal }: CallTarget,
-): Promise<PastChange[] | number> {
-  const changes: PastChange[] = [];
+): Promise<HistoryRecord[] | number> {
+  const changes: HistoryRecord[] = [];
   let quietSince = performance.now();
   const timer = setInterval(() => client.requestProgress(), PROGRESS_MS);
   const items: AsyncIterable<WatchItem> = client.watch(fromByteString(range.key), {
@@ -123,7 +123,7 @@ async function collectEvents(
   return changes;
 }
 
-function toPastChange(type: PastChange['type'], { key, mod_revision, create_revision }: KeyValue): PastChange {
+function toPastChange(type: HistoryRecord['type'], { key, mod_revision, create_revision }: KeyValue): HistoryRecord {
   const createdRevision = type === 'put' ? create_revision : 0;
   return { type, key, revision: mod_revision, createdRevision, author: UNKNOWN_AUTHOR };
 }

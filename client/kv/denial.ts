@@ -6,7 +6,7 @@ import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8, prefixEnd } from '../../core/util/bytes.ts';
 import type { RequestOp } from '../../core/wire/messages.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
-import type { KeyRange } from './key.ts';
+import type { RequestRange } from './key.ts';
 import { get } from './txn.ts';
 
 type Client = Pick<EtcdClient, 'txn'>;
@@ -25,7 +25,7 @@ export function ignoreDenial(error: unknown): undefined {
 export function annotateDenial(
   error: RosterError,
   access: 'read' | 'write',
-  { key, range_end }: Partial<KeyRange>,
+  { key, range_end }: Partial<RequestRange>,
 ): RosterError {
   const [start = '', end = ''] = [key, range_end].map((bound) => JSON.stringify(byteStringToUtf8(bound ?? '')));
   const isPrefix = range_end === prefixEnd(key ?? '');
@@ -41,7 +41,7 @@ export async function isPermitted(client: Client, operation: RequestOp, options:
   return (await client.txn({ failure: [operation] }, options).catch(ignoreDenial)) !== undefined;
 }
 
-export async function filterReadable<R extends KeyRange>(
+export async function filterReadable<R extends RequestRange>(
   client: Client,
   ranges: readonly R[],
   options: CallOptions,

@@ -4,7 +4,7 @@ import { asBuffer, type ByteString, prefixEnd, toByteString, utf8ToByteString } 
 import type { Key, WatchOptions } from './api.ts';
 
 /** The keys from `key` up to but excluding `range_end`, or just `key` if `range_end` is empty. */
-export interface KeyRange {
+export interface RequestRange {
   readonly key: ByteString;
   readonly range_end: ByteString;
 }

@@ -4,7 +4,15 @@ import { RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import type { Compare, KeyValue, RequestOp, TxnResponse } from '../../core/wire/messages.ts';
 import { nestWrites } from '../../model/nested-writes.ts';
-import type { Condition, Entry, ListOptions, LookupResult, Store, Transaction, Write } from '../../model/store.ts';
+import type {
+  LookupResult,
+  RevisionCondition,
+  Store,
+  StoreEntry,
+  StoreListOptions,
+  StoreTransaction,
+  Write,
+} from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
 import { annotateDenial, isDenial, rethrowWithDeniedRange } from './denial.ts';
 import { prefixRange } from './key.ts';
@@ -29,7 +37,7 @@ export class ClientStore implements Store {
     return { entries, revision: header?.revision ?? 0 };
   }
 
-  async *list(prefix: ByteString, options: ListOptions = {}): AsyncGenerator<Entry[], void> {
+  async *list(prefix: ByteString, options: StoreListOptions = {}): AsyncGenerator<StoreEntry[], void> {
     const range = prefixRange(fromByteString(prefix));
     try {
       for await (const { kvs } of readPages(this.#client, range, { ...options, ...this.#callOptions }))
@@ -39,7 +47,7 @@ export class ClientStore implements Store {
     }
   }
 
-  async commit({ conditions, writes }: Transaction): Promise<boolean> {
+  async commit({ conditions, writes }: StoreTransaction): Promise<boolean> {
     const request = { compare: conditions.map(toCompare), success: toOperations(writes, conditions.length) };
     try {
       return (await this.#txn(request)).succeeded;
@@ -68,12 +76,12 @@ export class ClientStore implements Store {
   }
 }
 
-export function toEntry({ key, value, create_revision, mod_revision, lease, version }: KeyValue): Entry {
+export function toEntry({ key, value, create_revision, mod_revision, lease, version }: KeyValue): StoreEntry {
   const revisions = { createRevision: create_revision, modRevision: mod_revision };
   return { key, value: toByteString(value), ...revisions, leaseId: lease, version };
 }
 
-function toCompare({ key, isPrefix, operator, modRevision }: Condition): Compare {
+function toCompare({ key, isPrefix, operator, modRevision }: RevisionCondition): Compare {
   const target = isPrefix ? prefixRange(fromByteString(key)) : { key };
   return operator === 'equals' ? unchanged(target, modRevision) : unchangedSince(target, modRevision - 1);
 }

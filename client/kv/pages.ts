@@ -2,7 +2,7 @@
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
-import type { KeyRange } from './key.ts';
+import type { RequestRange } from './key.ts';
 
 /** Default number of keys per page. */
 export const DEFAULT_PAGE_SIZE = 1_000;
@@ -37,7 +37,7 @@ export interface RangePage {
  */
 export async function* readPages(
   client: Pick<EtcdClient, 'range'>,
-  { key, range_end }: KeyRange,
+  { key, range_end }: RequestRange,
   { pageSize, keysOnly = false, revision = 0, ...callOptions }: PageOptions = {},
 ): AsyncGenerator<RangePage, void, void> {
   let limit = pageSize ?? ADAPTIVE_PAGING.firstPairs;
@@ -71,7 +71,7 @@ export async function* readPages(
 /** Reads an entire range. Restarts if the revision is compacted mid-read, unless the caller specified that revision. */
 export async function readAll(
   client: Pick<EtcdClient, 'range'>,
-  range: KeyRange,
+  range: RequestRange,
   options: Omit<PageOptions, 'pageSize'> = {},
 ): Promise<{ kvs: KeyValue[]; revision: number }> {
   for (let attempt = 1; ; attempt++) {

@@ -9,7 +9,7 @@ import { Notifier } from '../../lib/async/notifier.ts';
 import { Backoff, onAbort, sleep } from '../../lib/async/wait.ts';
 import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
 import type { TailOptions } from '../mirror/mirror.ts';
-import { type Snapshot, SnapshotFile } from './snapshot-file.ts';
+import { type Snapshot, SnapshotCacheFile } from './snapshot-file.ts';
 
 export interface LiveOptions {
   /** File that caches the last known state. Supplies the initial value if the store is unreachable. */
@@ -40,7 +40,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   readonly #stop = new AbortController();
   readonly #closeSignals: readonly (AbortSignal | undefined)[];
   readonly #removeListeners: (() => void)[] = [];
-  readonly #file: SnapshotFile | undefined;
+  readonly #file: SnapshotCacheFile | undefined;
   readonly #prefixes: readonly string[];
   protected readonly tracker = new FreshnessTracker((freshness) => this.#onFreshnessChange(freshness));
   #state: LiveState<T> | undefined;
@@ -55,7 +55,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   constructor(prefixes: readonly string[], closed: AbortSignal, options: LiveOptions) {
     super();
     this.#prefixes = prefixes;
-    this.#file = options.snapshot === undefined ? undefined : new SnapshotFile(options.snapshot);
+    this.#file = options.snapshot === undefined ? undefined : new SnapshotCacheFile(options.snapshot);
     this.#closeSignals = [closed, options.signal];
   }
 

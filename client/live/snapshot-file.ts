@@ -24,7 +24,7 @@ export interface Snapshot {
   readonly catalog?: unknown;
 }
 
-export class SnapshotFile {
+export class SnapshotCacheFile {
   readonly path: string;
   #latestSnapshot: Snapshot | undefined;
   #pendingWrite: Promise<void> | undefined;

@@ -9,7 +9,7 @@ import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
 import { Backoff, sleep, waitForAbort, withChildSignal } from '../../lib/async/wait.ts';
 import type { EtcdClient, HeartbeatGroup, WatchHeartbeat, WatchItem } from '../kv/api.ts';
 import { annotateDenial, isDenial } from '../kv/denial.ts';
-import type { KeyRange } from '../kv/key.ts';
+import type { RequestRange } from '../kv/key.ts';
 import { readAll } from '../kv/pages.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
 import type { FreshnessTracker } from './freshness.ts';
@@ -59,7 +59,7 @@ export interface TailOptions {
   readonly isGrouped?: boolean;
 }
 
-export interface MirrorOptions extends TailOptions {
+interface MirrorOptions extends TailOptions {
   /** Start from a list that the caller has already fetched. */
   readonly from?: Checkpoint | undefined;
   /** Start with the keys as they were at this revision. */
@@ -71,7 +71,7 @@ export interface MirrorOptions extends TailOptions {
 /** Yields the key-value pairs in `range`, then every change. Yields a new list if changes were missed. */
 export async function* mirror(
   client: MirrorClient,
-  range: KeyRange,
+  range: RequestRange,
   options: MirrorOptions,
 ): AsyncGenerator<MirrorUpdate, void, void> {
   const { signal, tracker } = options;
@@ -94,7 +94,7 @@ export async function* mirror(
 /** A separate generator, so that the list is not retained while the range is watched. Returns undefined if aborted. */
 async function* listRange(
   client: MirrorClient,
-  range: KeyRange,
+  range: RequestRange,
   options: MirrorOptions,
   cause: ListCause,
 ): AsyncGenerator<MirrorUpdate, Checkpoint | undefined, void> {
@@ -185,7 +185,10 @@ class UnverifiedCheckpoint extends Checkpoint {
 }
 
 /** Pairs the ranges of a read-only transaction with their results. */
-export function toLists(ranges: readonly KeyRange[], { header, responses }: TxnResponse): (RangeList & KeyRange)[] {
+export function toLists(
+  ranges: readonly RequestRange[],
+  { header, responses }: TxnResponse,
+): (RangeList & RequestRange)[] {
   const revision = header?.revision ?? 0;
   return responses.flatMap(({ response_range: response }, index) => {
     const range = ranges[index];
@@ -200,12 +203,12 @@ export function toLists(ranges: readonly KeyRange[], { header, responses }: TxnR
  */
 export async function waitForChange(
   client: MirrorClient,
-  lists: readonly (RangeList & KeyRange)[],
+  lists: readonly (RangeList & RequestRange)[],
   options: TailOptions & { readonly endsOnReconnect?: boolean },
 ): Promise<void> {
   const History = options.endsOnReconnect ? UnverifiedCheckpoint : Checkpoint;
   await withChildSignal(options.signal, (signal) => {
-    const watch = async (list: RangeList & KeyRange): Promise<void> => {
+    const watch = async (list: RangeList & RequestRange): Promise<void> => {
       const items = tail(client, new History(client, list, list), { ...options, signal });
       for await (const { kind } of items) if (kind !== 'progress') return;
     };

@@ -21,7 +21,7 @@ export interface Author {
 export const UNKNOWN_AUTHOR: Author = { time: undefined, name: undefined, kind: 'unknown', reason: undefined };
 
 /** The metadata that a client attaches to a write. */
-export interface Authorship {
+interface Authorship {
   readonly author?: string | undefined;
   readonly reason?: string | undefined;
 }

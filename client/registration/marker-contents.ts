@@ -25,13 +25,13 @@ interface Marker extends Pick<MarkedInstance, 'leases'>, Pick<MarkerContent, 'fi
 }
 
 /** A marker without its origin, or the value of an address record. */
-export type RecordContent = Marker | string;
+export type RegistrationContent = Marker | string;
 
 export class MarkerContents {
   readonly #instances = new Map<string, MarkedInstance>();
   /** This map and the next two are indexed by store key. */
-  readonly #markers = new Map<string, RecordContent>();
-  readonly #addresses = new Map<string, RecordContent>();
+  readonly #markers = new Map<string, RegistrationContent>();
+  readonly #addresses = new Map<string, RegistrationContent>();
   readonly #namesByAddress = new Map<string, Set<string>>();
 
   has(key: string): boolean {
@@ -47,10 +47,10 @@ export class MarkerContents {
    * If `keys` is set, compares only those.
    */
   listChangedRecords(
-    stored: ReadonlyMap<string, { readonly content: RecordContent } | undefined>,
+    stored: ReadonlyMap<string, { readonly content: RegistrationContent } | undefined>,
     keys?: ReadonlySet<string>,
-  ): [key: string, RecordContent][] {
-    const changed: [string, RecordContent][] = [];
+  ): [key: string, RegistrationContent][] {
+    const changed: [string, RegistrationContent][] = [];
     for (const contents of [this.#markers, this.#addresses]) {
       for (const key of (keys ?? contents).keys()) {
         const content = contents.get(key);
@@ -113,7 +113,7 @@ function isSameInstance(a: MarkedInstance, b: MarkedInstance | undefined): boole
   );
 }
 
-function isSameContent(stored: RecordContent | undefined, desired: RecordContent): boolean {
+function isSameContent(stored: RegistrationContent | undefined, desired: RegistrationContent): boolean {
   if (stored === desired) return true;
   if (typeof stored !== 'object' || typeof desired !== 'object') return false;
   return stored.fixedMs === desired.fixedMs && stored.node === desired.node && hasSameLeases(stored, desired);

@@ -23,7 +23,7 @@ import { del, guarded, hasLease, put } from '../kv/txn.ts';
 import { type PruneClient, revokeLeases, waitForRound } from '../presence/prune-round.ts';
 import { evictMarkers, ignoreRejection, listEvictions, parseServiceName } from './address-claims.ts';
 import { evictDeadInstances } from './dead-instances.ts';
-import { type MarkedInstances, MarkerContents, type RecordContent } from './marker-contents.ts';
+import { type MarkedInstances, MarkerContents, type RegistrationContent } from './marker-contents.ts';
 import { pruneWriters } from './prune-writers.ts';
 
 export type MarkerClient = PruneClient &
@@ -41,7 +41,7 @@ export interface MarkerWriterEvents {
 }
 
 interface StoredRecord {
-  readonly content: RecordContent;
+  readonly content: RegistrationContent;
   readonly text: string;
 }
 

@@ -3,7 +3,7 @@ import { type ByteString, toByteString, utf8ToByteString } from '../../core/util
 import { formatReleaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease } from '../../model/releases/release.ts';
 import { decodeValues } from '../../model/releases/values.ts';
-import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
+import { matchesStamps, type RolloutChange } from '../../model/rollouts/change.ts';
 import { readIfPermitted } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { ClientStore } from '../kv/model-store.ts';
@@ -11,7 +11,7 @@ import { readAll } from '../kv/pages.ts';
 import { isHistoryLost, readStamps, toKeyRange } from './stamps.ts';
 
 export interface BaselineValues {
-  readonly change: Change;
+  readonly change: RolloutChange;
   /** Indexed by full key. */
   readonly values: ReadonlyMap<ByteString, ByteString>;
 }
@@ -24,8 +24,8 @@ type Pairs = (readonly [ByteString, ByteString])[];
  */
 export async function loadBaseline(
   client: EtcdClient,
-  change: Change,
-  own: Change,
+  change: RolloutChange,
+  own: RolloutChange,
   options: CallOptions,
 ): Promise<BaselineValues | undefined> {
   const values = new Map<ByteString, ByteString>();
@@ -62,7 +62,7 @@ async function findOldestRevision(client: EtcdClient, range: string, options: Ca
 async function readValuesFromHistory(
   client: EtcdClient,
   range: string,
-  change: Change,
+  change: RolloutChange,
   atRevision: number,
   options: CallOptions,
 ): Promise<Pairs | undefined> {
@@ -80,7 +80,7 @@ async function readValuesFromHistory(
 async function readValuesFromRelease(
   client: EtcdClient,
   range: string,
-  change: Change,
+  change: RolloutChange,
   options: CallOptions,
 ): Promise<Pairs | undefined> {
   const [prefix, number] = Object.entries(change.releases).find(([candidate]) => range.startsWith(candidate)) ?? [];

@@ -1,7 +1,7 @@
 /** What the code that reconciles a group's records needs to know about its own instance. */
 import { randomUUID } from 'node:crypto';
-import type { Change } from '../../model/rollouts/change.ts';
-import type { InstanceEvent, InstanceState, Values } from '../../model/rollouts/instance.ts';
+import type { RolloutChange } from '../../model/rollouts/change.ts';
+import type { InstanceEvent, InstanceRolloutState, ValueSet } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import type { Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions } from '../kv/api.ts';
@@ -12,17 +12,17 @@ export interface CoordinatedInstance {
   readonly policy: RolloutPolicy;
   /** See {@link Halt.log}. */
   readonly logName: string | undefined;
-  getState(): InstanceState<Values>;
+  getState(): InstanceRolloutState<ValueSet>;
   /** See {@link RolloutOptions.confirmHealth}. */
   confirmHealth(): boolean;
   /** Reads the group without the instance's own records. */
   readGroup(options: CallOptions): Promise<GroupSnapshot>;
-  dispatch(event: Exclude<InstanceEvent<Values>, { kind: 'offer' | 'fallback' }>): void;
+  dispatch(event: Exclude<InstanceEvent<ValueSet>, { kind: 'offer' | 'fallback' }>): void;
   /** Requests another pass. */
   wake(): void;
 }
 
-export function createTurn(instance: CoordinatedInstance, change: Change): Turn {
+export function createTurn(instance: CoordinatedInstance, change: RolloutChange): Turn {
   const { phase, target } = instance.getState();
   const previous = (phase.kind === 'restarting' ? phase.previous : target).change;
   return { id: randomUUID(), instance: instance.name, change, previous };

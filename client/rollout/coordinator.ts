@@ -10,7 +10,7 @@ import {
   isIdle,
   toAvailability,
 } from '../../model/rollouts/availability.ts';
-import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
+import { matchesStamps, type RolloutChange } from '../../model/rollouts/change.ts';
 import {
   decideAction,
   decideBaseline,
@@ -19,10 +19,10 @@ import {
   hasFreeTurn,
   isNewlyConfirmed,
 } from '../../model/rollouts/decisions.ts';
-import { hasTurn, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
+import { hasTurn, type InstanceRolloutState, type ValueSet } from '../../model/rollouts/instance.ts';
 import type { Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
-import type { KeyRange } from '../kv/key.ts';
+import type { RequestRange } from '../kv/key.ts';
 import { type CoordinatedInstance, createTurn } from './coordinated-instance.ts';
 import { FindingJudge } from './finding-judge.ts';
 import type { GroupSnapshot } from './group-reader.ts';
@@ -35,7 +35,7 @@ import { TurnLease } from './turn-lease.ts';
 
 /** Triggers for the next pass, in addition to the ranges that every instance watches. */
 export interface WakeCondition {
-  readonly ranges?: readonly KeyRange[];
+  readonly ranges?: readonly RequestRange[];
   readonly untilMs?: number | undefined;
   readonly blockage?: Blockage | undefined;
 }
@@ -50,7 +50,7 @@ export class Coordinator {
   readonly #rollCall: RollCall;
   #turn: Turn | undefined;
   /** The desired values, if the store is known to have newer ones. */
-  #outdatedValues: Values | undefined;
+  #outdatedValues: ValueSet | undefined;
 
   constructor(client: EtcdClient, store: GroupStore, halts: HaltKeeper, instance: CoordinatedInstance) {
     this.#client = client;
@@ -145,7 +145,11 @@ export class Coordinator {
     return { untilMs: move.kind === 'stay' ? move.untilMs : undefined };
   }
 
-  async #queueForTurn(change: Change, group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
+  async #queueForTurn(
+    change: RolloutChange,
+    group: GroupSnapshot,
+    options: CallOptions,
+  ): Promise<WakeCondition | undefined> {
     const [state, { policy }, { keys }] = [this.#instance.getState(), this.#instance, this.#store];
     const isHealthCurrent = state.health.kind !== 'healthy' || this.#instance.confirmHealth();
     const queue = isIdle(state, policy) || state.health.kind === 'unhealthy' ? 'priorityQueue' : 'queue';
@@ -182,7 +186,7 @@ export class Coordinator {
   /** `untilMs` is when the answers that permit the restart expire. */
   async #restart(
     kind: 'queue' | 'continue' | 'cure',
-    { wanted, isDrained, health }: InstanceState<Values>,
+    { wanted, isDrained, health }: InstanceRolloutState<ValueSet>,
     group: GroupSnapshot,
     options: CallOptions,
     untilMs = Number.POSITIVE_INFINITY,

@@ -2,7 +2,7 @@
 import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { formatReleaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
-import { type Change, isSameChange } from '../../model/rollouts/change.ts';
+import { isSameChange, type RolloutChange } from '../../model/rollouts/change.ts';
 import { isNewBlame } from '../../model/rollouts/instance.ts';
 import { readIfPermitted, type Store } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
@@ -45,7 +45,7 @@ export class FindingJudge {
 }
 
 /** Whether a release that is new in `to` republishes one that was once stable. */
-async function isRollback(store: Store, from: Change | undefined, to: Change): Promise<boolean> {
+async function isRollback(store: Store, from: RolloutChange | undefined, to: RolloutChange): Promise<boolean> {
   for (const [prefix, number] of Object.entries(to.releases)) {
     const record = number === from?.releases[prefix] ? undefined : await readRelease(store, prefix, number);
     if (record?.again === undefined || !wasEverStable(record)) continue;

@@ -9,10 +9,10 @@ import {
   type Section,
 } from '../../model/rollouts/records.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { decodeText, type KeyRange, keyBytes, prefixRange } from '../kv/key.ts';
+import { decodeText, keyBytes, prefixRange, type RequestRange } from '../kv/key.ts';
 
 export const encodeRecord = (record: Parameters<typeof formatRecord>[0]): Buffer => Buffer.from(formatRecord(record));
-export const toSingleKeyRange = (key: string): KeyRange => ({ key: keyBytes(key), range_end: '' });
+export const toSingleKeyRange = (key: string): RequestRange => ({ key: keyBytes(key), range_end: '' });
 export const parseRecordName = ({ key }: KeyValue): string => byteStringToUtf8(key.slice(key.lastIndexOf('/') + 1));
 
 /** Indexes the values by the last segment of their keys. */
@@ -29,15 +29,15 @@ export class GroupKeys {
   }
 
   /** Baselines and halts. */
-  get state(): KeyRange {
+  get state(): RequestRange {
     return prefixRange(`${this.root}state/`);
   }
 
-  get turns(): KeyRange {
+  get turns(): RequestRange {
     return prefixRange(`${this.root}turns/`);
   }
 
-  section(section: Section): KeyRange {
+  section(section: Section): RequestRange {
     return prefixRange(this.root + SECTIONS[section]);
   }
 
@@ -46,7 +46,7 @@ export class GroupKeys {
   }
 
   /** The overrides of the service that the group is named after. Undefined if no service can have that name. */
-  overrides(idPrefix: string): KeyRange | undefined {
+  overrides(idPrefix: string): RequestRange | undefined {
     const { group } = this.name;
     return group.includes('/') ? undefined : prefixRange(`${OVERRIDES_PREFIX}${group}/${idPrefix}`);
   }

@@ -3,7 +3,7 @@ import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue, RangeResponse } from '../../core/wire/messages.ts';
 import { formatPauseKey } from '../../model/releases/key-layout.ts';
 import { isDrainedByName } from '../../model/rollouts/availability.ts';
-import type { Change } from '../../model/rollouts/change.ts';
+import type { RolloutChange } from '../../model/rollouts/change.ts';
 import { formatResumeKey, parsePause, parseResumption, type Waiver } from '../../model/rollouts/controls.ts';
 import type { Group } from '../../model/rollouts/decisions.ts';
 import { type Blame, findBlame } from '../../model/rollouts/findings.ts';
@@ -11,7 +11,7 @@ import { type Baseline, parseBaseline, parseCall, parseHalt } from '../../model/
 import { type Finding, formatFindingPrefix, parseTrafficRecord } from '../../model/traffic/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { filterReadable, isDenial, isPermitted } from '../kv/denial.ts';
-import { decodeText, type KeyRange, prefixRange } from '../kv/key.ts';
+import { decodeText, prefixRange, type RequestRange } from '../kv/key.ts';
 import { get } from '../kv/txn.ts';
 import { type GroupKeys, indexByName, parseRecordName, toSingleKeyRange } from './group-keys.ts';
 
@@ -31,7 +31,7 @@ export interface GroupSnapshot extends Group, Visibility {
   /** How the instance is failing real requests, if it is. */
   readonly blame: Blame | undefined;
   /** The changes that an operator has resumed despite a finding. */
-  readonly acceptedChanges: readonly Change[];
+  readonly acceptedChanges: readonly RolloutChange[];
   /** Whether an override matches this instance by name. */
   readonly isDrainedByName: boolean;
   /** This instance's own records, as currently stored. */
@@ -41,21 +41,21 @@ export interface GroupSnapshot extends Group, Visibility {
   readonly turnLease: bigint | undefined;
   readonly unansweredCall: KeyValue | undefined;
   /** The keys with which operators and load balancers control the instance. */
-  readonly controls: readonly KeyRange[];
+  readonly controls: readonly RequestRange[];
 }
 
-export interface Reader {
+interface Reader {
   /** Identifies this process's ticket and turn. */
   readonly id: string;
   readonly prefixes: readonly string[];
   /** The name under which to look for overrides. Undefined if the instance knows whether it is drained. */
   readonly overrideName: string | undefined;
   /** Undefined if findings must not halt a rollout. */
-  readonly registration: Registration | undefined;
+  readonly registration: RegisteredName | undefined;
 }
 
 /** The name under which load balancers know an instance. */
-export interface Registration {
+export interface RegisteredName {
   readonly service: string;
   readonly id: string;
 }
@@ -82,7 +82,11 @@ export class GroupReader {
   }
 
   /** `member` is the last segment of this instance's member key, if it has written one. */
-  async read(member: string | undefined, change: Change | undefined, options: CallOptions): Promise<GroupSnapshot> {
+  async read(
+    member: string | undefined,
+    change: RolloutChange | undefined,
+    options: CallOptions,
+  ): Promise<GroupSnapshot> {
     const keys = this.#keys;
     const { id, prefixes, overrideName, registration } = this.#reader;
     if (change !== undefined && change.revision !== this.#deniedRevision) this.#deniedKeys.clear();
@@ -122,7 +126,7 @@ export class GroupReader {
     const resumption = byControl.get(resumeKey)?.map(({ value }) => parseResumption(decodeText(value)));
     const ownOverrides = indexByName((overrides && byControl.get(overrides)) ?? []);
     const findings = findingRanges.flatMap((range) => byControl.get(range) ?? []).flatMap(toFinding);
-    const selectOwn = (waivers: readonly Waiver[] = []): Change[] =>
+    const selectOwn = (waivers: readonly Waiver[] = []): RolloutChange[] =>
       waivers.flatMap(({ group, change: waived }) => (group === keys.name.group ? waived : []));
     this.#isAlone = members === ownMember;
     return {
@@ -160,7 +164,11 @@ export class GroupReader {
   }
 
   /** Rethrows `error` unless only controls were denied. */
-  async #dropDeniedControls(error: unknown, controls: readonly KeyRange[], options: CallOptions): Promise<undefined> {
+  async #dropDeniedControls(
+    error: unknown,
+    controls: readonly RequestRange[],
+    options: CallOptions,
+  ): Promise<undefined> {
     if (!isDenial(error) || !(await isPermitted(this.#client, get(this.#keys.state), options))) throw error;
     const readable = await filterReadable(this.#client, controls, options);
     if (readable.length === controls.length) throw error;
@@ -168,7 +176,7 @@ export class GroupReader {
   }
 }
 
-function listFindingRanges({ service, id }: Registration, isAlone: boolean): KeyRange[] {
+function listFindingRanges({ service, id }: RegisteredName, isAlone: boolean): RequestRange[] {
   return [formatFindingPrefix(service, id), ...(isAlone ? [formatFindingPrefix(service)] : [])].map(prefixRange);
 }
 

@@ -1,6 +1,6 @@
 /** Transactions on one group's queue, turns, halts and baselines; see model/rollouts/records.ts. Each write is atomic. */
 import { type Compare, type KeyValue, type RequestOp, SortOrder, SortTarget } from '../../core/wire/messages.ts';
-import { type Change, isSameChange } from '../../model/rollouts/change.ts';
+import { isSameChange, type RolloutChange } from '../../model/rollouts/change.ts';
 import type { StoredHalt } from '../../model/rollouts/decisions.ts';
 import { type Baseline, type Halt, parseTurn, type Section, type Turn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
@@ -11,7 +11,7 @@ import type { GroupSnapshot } from './group-reader.ts';
 import { isSuperseded } from './stamps.ts';
 
 const QUEUES = ['queue', 'priorityQueue'] as const;
-export type Queue = (typeof QUEUES)[number];
+type Queue = (typeof QUEUES)[number];
 
 export interface AbandonedTurn {
   readonly stored: KeyValue;
@@ -35,7 +35,7 @@ export class GroupStore {
   }
 
   /** Whether another instance is waiting for `change`, restarting with it, or has failed with it. */
-  async isRollingOut(change: Change, options: CallOptions): Promise<boolean> {
+  async isRollingOut(change: RolloutChange, options: CallOptions): Promise<boolean> {
     const success = ([...QUEUES, 'turns', 'halts'] as const).map((section) =>
       get(this.keys.section(section), { limit: SAMPLE_SIZE }),
     );

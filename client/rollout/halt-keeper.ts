@@ -1,6 +1,6 @@
 /** Keeps a group's halts in line with failures, pauses, resumes and newer changes. */
 import { randomUUID } from 'node:crypto';
-import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
+import { matchesStamps, type RolloutChange } from '../../model/rollouts/change.ts';
 import {
   type BlockingHalt,
   findHalt,
@@ -56,7 +56,7 @@ export class HaltKeeper {
    */
   async sweep(
     group: GroupSnapshot,
-    wanted: Change | undefined,
+    wanted: RolloutChange | undefined,
     graceMs: number,
     options: CallOptions,
   ): Promise<boolean> {
@@ -90,7 +90,7 @@ export class HaltKeeper {
   async #isHaltObsolete(
     halt: StoredHalt,
     group: GroupSnapshot,
-    wanted: Change | undefined,
+    wanted: RolloutChange | undefined,
     options: CallOptions,
   ): Promise<boolean> {
     if (halt.pause !== undefined && group.unpaused.includes(halt.pause.prefix)) return true;
@@ -152,7 +152,7 @@ export class HaltKeeper {
   }
 
   /** A failure replaces the halt of a pause. */
-  async #needsHalt(change: Change, group: GroupSnapshot, options: CallOptions): Promise<boolean> {
+  async #needsHalt(change: RolloutChange, group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     if (group.halts.some((halt) => halt.change.track === change.track && halt.pause === undefined)) return false;
     return !(await isSuperseded(this.#client, change, options));
   }

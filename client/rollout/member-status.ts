@@ -1,14 +1,14 @@
 /** Derives what an instance reports to its group from its state. */
 import { toAvailability } from '../../model/rollouts/availability.ts';
 import { findHalt, type Group, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
-import { hasTurn, type InstanceState, isStable, type Values } from '../../model/rollouts/instance.ts';
+import { hasTurn, type InstanceRolloutState, isStable, type ValueSet } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
-import type { Member, Shortage, Turn } from '../../model/rollouts/records.ts';
+import type { RolloutMember, Shortage, Turn } from '../../model/rollouts/records.ts';
 
 type Releases = Readonly<Record<string, number>>;
 
-export interface MemberStatus
-  extends Pick<Member, 'state' | 'stamps' | 'reason' | 'availability' | 'check' | 'shortage'> {
+export interface RolloutMemberStatus
+  extends Pick<RolloutMember, 'state' | 'stamps' | 'reason' | 'availability' | 'check' | 'shortage'> {
   readonly halt: StoredHalt | undefined;
   /** The releases of the wanted values, and of the values that the application is running with. */
   readonly releases: Releases;
@@ -25,11 +25,11 @@ export interface Blockage {
 }
 
 export function toMemberStatus(
-  instance: InstanceState<Values>,
+  instance: InstanceRolloutState<ValueSet>,
   group: Pick<Group, 'halts'>,
   policy: RolloutPolicy,
   blockage: Blockage | undefined,
-): MemberStatus {
+): RolloutMemberStatus {
   const { wanted, target, failure, health } = instance;
   const state = toMemberState(instance, group);
   const halt = state === 'halted' ? findHalt(group, wanted.change) : undefined;

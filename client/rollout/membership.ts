@@ -15,7 +15,7 @@ import { SubscriberKey } from '../config/subscriber-key.ts';
 import type { EtcdClient } from '../kv/api.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
 import type { Visibility } from './group-reader.ts';
-import type { MemberStatus } from './member-status.ts';
+import type { RolloutMemberStatus } from './member-status.ts';
 
 /** Markers let others count a member's condition without reading its record. */
 type Markers = readonly (readonly [directory: string, value: string])[];
@@ -46,7 +46,7 @@ class MemberKey extends SubscriberKey {
   }
 }
 
-export class Membership {
+export class RolloutMembership {
   readonly #name: GroupName;
   readonly #instance: string;
   readonly #memberKey: MemberKey;
@@ -68,7 +68,7 @@ export class Membership {
     return this.#memberKey.name;
   }
 
-  update(member: MemberStatus, { unpausable, readsFindings }: Visibility): void {
+  update(member: RolloutMemberStatus, { unpausable, readsFindings }: Visibility): void {
     const { releases, runningReleases, isUnhealthy, blockedTurn, stamps, halt, ...status } = member;
     for (const [prefix, key] of this.#keys) {
       const rollout = {
@@ -101,7 +101,7 @@ function summarizeHalt(halt: StoredHalt, prefix: string): HaltSummary {
   return { instance, reason, revision, log, pause, isFinding, hasOtherCause: hasCauseOutside(halt, prefix) };
 }
 
-const selectRelease = (releases: MemberStatus['releases'], prefix: string): number | undefined =>
+const selectRelease = (releases: RolloutMemberStatus['releases'], prefix: string): number | undefined =>
   Object.entries(releases).find(([released]) => prefix.startsWith(released))?.[1];
 
 function selectStamps(stamps: Stamps, prefix: string): Stamps {

@@ -1,28 +1,32 @@
 /** The values that an application offers to its rollout, and their position in the store's history. */
 import { formatCanaryKey } from '../../model/releases/key-layout.ts';
-import { type Change, formatTrack } from '../../model/rollouts/change.ts';
-import type { Values } from '../../model/rollouts/instance.ts';
+import { formatTrack, type RolloutChange } from '../../model/rollouts/change.ts';
+import type { ValueSet } from '../../model/rollouts/instance.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { isHistoryLost, readStamps } from './stamps.ts';
 
-export interface Origin extends Pick<Change, 'revision' | 'releases' | 'local'> {
+export interface Origin extends Pick<RolloutChange, 'revision' | 'releases' | 'local'> {
   /** The prefixes for which the values come from a canary. */
   readonly canaries: readonly string[];
 }
 
 export interface Offer<T> {
-  /** See {@link Values.id}. */
+  /** See {@link ValueSet.id}. */
   readonly id: string;
   readonly payload: T;
   /** Undefined for values that are not currently in the store, such as those loaded from a snapshot. */
   readonly origin: Origin | undefined;
 }
 
-export interface RolloutValues<T> extends Values {
+export interface RolloutValues<T> extends ValueSet {
   readonly payload: T;
 }
 
-export const toValues = <T>({ id, payload }: Offer<T>, change?: Change): RolloutValues<T> => ({ id, payload, change });
+export const toValues = <T>({ id, payload }: Offer<T>, change?: RolloutChange): RolloutValues<T> => ({
+  id,
+  payload,
+  change,
+});
 
 /** `ranges` are the ranges that the application reads; see {@link Stamps}. */
 export async function readChange(
@@ -30,7 +34,7 @@ export async function readChange(
   ranges: readonly string[],
   { canaries, ...origin }: Origin,
   options: CallOptions,
-): Promise<Change> {
+): Promise<RolloutChange> {
   const all = [...ranges, ...canaries.map(formatCanaryKey)];
   const stamps = await readStamps(client, all, origin.revision, options).catch((error: unknown) => {
     if (!isHistoryLost(error)) throw error;

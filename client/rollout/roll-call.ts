@@ -1,11 +1,16 @@
 /** Finds out which other members are serving; see model/rollouts/availability.ts. */
 import type { KeyValue } from '../../core/wire/messages.ts';
-import { type Evidence, hasEnoughPeers, inferAvailability, type Peer } from '../../model/rollouts/availability.ts';
+import {
+  hasEnoughPeers,
+  inferAvailability,
+  type LegacyMemberEvidence,
+  type Peer,
+} from '../../model/rollouts/availability.ts';
 import { parseCall, parseMember, parseTurn } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';
 import { ignoreDenial } from '../kv/denial.ts';
-import { decodeText, type KeyRange } from '../kv/key.ts';
+import { decodeText, type RequestRange } from '../kv/key.ts';
 import { get, put, unchanged } from '../kv/txn.ts';
 import { encodeRecord, type GroupKeys, indexByName, parseRecordName } from './group-keys.ts';
 
@@ -18,7 +23,7 @@ export interface PeerList {
   /** Whether any member had a turn when the list was read. */
   readonly hasTurns: boolean;
   /** The ranges in which a change can affect the list. */
-  readonly ranges: readonly KeyRange[];
+  readonly ranges: readonly RequestRange[];
 }
 
 export class RollCall {
@@ -35,7 +40,7 @@ export class RollCall {
   /** Reads members until there are enough candidates. `lease` is the one that this instance's calls are attached to. */
   async listPeers(ownKeyName: string, required: number, lease: bigint, options: CallOptions): Promise<PeerList> {
     const [members, calls] = [this.#keys.section('members'), this.#keys.section('calls')];
-    let evidence: { readonly found: Evidence; readonly ranges: readonly KeyRange[] } | undefined;
+    let evidence: { readonly found: LegacyMemberEvidence; readonly ranges: readonly RequestRange[] } | undefined;
     for (let limit = required + PAGE_SIZE; ; limit *= 4) {
       const success = [get(members, { limit }), get(calls), get(this.#keys.section('turns'), { count_only: true })];
       const { responses } = await this.#client.txn({ success }, options);
@@ -82,7 +87,7 @@ export class RollCall {
     return calls;
   }
 
-  async #readEvidence(options: CallOptions): Promise<{ found: Evidence; ranges: KeyRange[] }> {
+  async #readEvidence(options: CallOptions): Promise<{ found: LegacyMemberEvidence; ranges: RequestRange[] }> {
     const success = [get(this.#keys.section('unhealthy'), { keys_only: true }), get(this.#keys.section('turns'))];
     const [unhealthy = [], turns = []] = (await this.#client.txn({ success }, options)).responses.map(
       ({ response_range }) => response_range!.kvs,

@@ -15,11 +15,11 @@ import {
   toMemberState,
 } from '../../model/rollouts/decisions.ts';
 import {
+  type ApplicationExit,
   createInstance,
-  type Exit,
   findNextTickMs,
   type InstanceEvent,
-  type InstanceState,
+  type InstanceRolloutState,
   transition,
 } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
@@ -33,11 +33,11 @@ import type { CoordinatedInstance } from './coordinated-instance.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { recordCrash } from './crash-record.ts';
 import { GroupKeys, toSingleKeyRange } from './group-keys.ts';
-import { GroupReader, type GroupSnapshot, type Registration, type Visibility } from './group-reader.ts';
+import { GroupReader, type GroupSnapshot, type RegisteredName, type Visibility } from './group-reader.ts';
 import { GroupStore } from './group-store.ts';
 import { HaltKeeper } from './halt-keeper.ts';
 import { type Blockage, toMemberStatus } from './member-status.ts';
-import { Membership } from './membership.ts';
+import { RolloutMembership } from './membership.ts';
 import { type Offer, type RolloutValues, readChange, toValues } from './offer.ts';
 import { TURN_TTL_SECONDS } from './turn-lease.ts';
 
@@ -70,7 +70,7 @@ export interface RolloutOptions {
    * Lets the load balancers' findings halt a rollout. The application must renew this registration in every restart, so
    * that the requests that fail while it is down do not count against it.
    */
-  readonly registration?: Registration | undefined;
+  readonly registration?: RegisteredName | undefined;
   /**
    * For an application whose health is not always monitored: whether its last reported health is current. If not, it
    * must check, and then call {@link Rollout.noteHealth}.
@@ -82,7 +82,7 @@ export interface RolloutOptions {
   onChange?(): void;
 }
 
-export type Fallback<T> = Offer<T> & { readonly isBaseline?: boolean };
+export type FallbackOffer<T> = Offer<T> & { readonly isBaseline?: boolean };
 
 export interface StartOptions<T> {
   /** The values that the application is already running with, if it outlives this process. */
@@ -91,10 +91,10 @@ export interface StartOptions<T> {
    * Interprets the group's baseline. If there is no baseline, finds other known-good values. Also called later, to leave
    * a canary during a halt.
    */
-  loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<T> | undefined>;
+  loadFallback(baseline: BaselineValues | undefined): Promise<FallbackOffer<T> | undefined>;
 }
 
-type State<T> = InstanceState<RolloutValues<T>>;
+type State<T> = InstanceRolloutState<RolloutValues<T>>;
 
 export class Rollout<T> {
   readonly #client: EtcdClient;
@@ -105,7 +105,7 @@ export class Rollout<T> {
   readonly #store: GroupStore;
   readonly #haltKeeper: HaltKeeper;
   readonly #coordinator: Coordinator;
-  readonly #membership: Membership;
+  readonly #membership: RolloutMembership;
   readonly #tracker = new FreshnessTracker();
   readonly #stop = new AbortController();
   #wakeController = new AbortController();
@@ -139,7 +139,7 @@ export class Rollout<T> {
     const overrideName = reportsDrains ? undefined : instance;
     this.#reader = new GroupReader(client, keys, { id, prefixes, overrideName, registration });
     this.#store = new GroupStore(client, keys, id);
-    this.#membership = new Membership(client, this.#name, prefixes, instance);
+    this.#membership = new RolloutMembership(client, this.#name, prefixes, instance);
     const self: CoordinatedInstance = {
       name: instance,
       policy,
@@ -233,7 +233,7 @@ export class Rollout<T> {
   }
 
   /** Records that the application exited on its own. Resolves with true if it should be started with {@link target}. */
-  async noteExit(exit: Pick<Exit, 'reason' | 'isClean' | 'isInconclusive'>): Promise<boolean> {
+  async noteExit(exit: Pick<ApplicationExit, 'reason' | 'isClean' | 'isInconclusive'>): Promise<boolean> {
     const exitedId = this.state.target.id;
     const ranMs = performance.now() - (this.state.startedMs ?? performance.now());
     const isRollingOut = await this.#isRollingOut();

@@ -1,12 +1,12 @@
 /** Reads the stamps that identify a configuration state; see model/rollouts/change.ts. */
 import { hasCode } from '../../core/errors.ts';
 import { SortOrder, SortTarget } from '../../core/wire/messages.ts';
-import type { Change, Stamp, Stamps } from '../../model/rollouts/change.ts';
+import type { RolloutChange, Stamp, Stamps } from '../../model/rollouts/change.ts';
 import { hasNewerValues, type RangeSource } from '../../model/rollouts/ended-halts.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';
 import { filterReadable, isDenial } from '../kv/denial.ts';
-import { type KeyRange, keyBytes, prefixRange } from '../kv/key.ts';
+import { keyBytes, prefixRange, type RequestRange } from '../kv/key.ts';
 import { toEntry } from '../kv/model-store.ts';
 import { readAll } from '../kv/pages.ts';
 import { get } from '../kv/txn.ts';
@@ -21,7 +21,7 @@ const LATEST_KEY_QUERY = {
   sort_order: SortOrder.values.DESCEND,
 } as const;
 
-export const toKeyRange = (range: string): KeyRange =>
+export const toKeyRange = (range: string): RequestRange =>
   range.endsWith('/') ? prefixRange(range) : { key: keyBytes(range), range_end: '' };
 
 /** Whether the store no longer has the revision, because it was compacted or restored. */
@@ -34,7 +34,7 @@ export async function readStamps(
   revision: number,
   options: CallOptions,
 ): Promise<Stamps> {
-  const read = async (targets: readonly (KeyRange & { name: string })[]): Promise<Stamps> => {
+  const read = async (targets: readonly (RequestRange & { name: string })[]): Promise<Stamps> => {
     const stamps: [string, Stamp][] = [];
     for (const batch of splitIntoBatches(targets, BATCH_RANGES_MAX, ({ key }) => key.length)) {
       const { responses } = await client.txn(
@@ -69,5 +69,5 @@ export function createRangeSource(client: Client, options: CallOptions): RangeSo
   };
 }
 
-export const isSuperseded = (client: Client, change: Change, options: CallOptions): Promise<boolean> =>
+export const isSuperseded = (client: Client, change: RolloutChange, options: CallOptions): Promise<boolean> =>
   hasNewerValues(createRangeSource(client, options), change);

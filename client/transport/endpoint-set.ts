@@ -10,7 +10,7 @@ import { type ConnectionOptions, canceledError, Endpoint } from './endpoint.ts';
 import type { DialRace } from './grpc/channel.ts';
 import type { KnownMembers } from './known-members.ts';
 import { LearnedEndpoints } from './learned-endpoints.ts';
-import { type Credentials, Login } from './login.ts';
+import { Authenticator, type Credentials } from './login.ts';
 import { MemberPoller } from './member-poller.ts';
 import type { TlsOptions } from './tls.ts';
 
@@ -58,7 +58,7 @@ export class EndpointSet {
   readonly #extraEndpoints = new Map<string, Endpoint>();
   readonly #createEndpoint: (name: string) => Endpoint;
   /** The credentials, shared by all endpoints. */
-  readonly login: Login;
+  readonly login: Authenticator;
   readonly #learned: LearnedEndpoints | undefined;
   readonly #poller: MemberPoller | undefined;
   #currentIndex = 0;
@@ -83,7 +83,7 @@ export class EndpointSet {
         `a client requires between 1 and ${ENDPOINTS_MAX} endpoints, not ${names.length}`,
       );
     }
-    this.login = new Login(identity);
+    this.login = new Authenticator(identity);
     this.#createEndpoint = (name) => new Endpoint(name, tls, connection, () => this.login.token);
     this.#endpoints = names.map(this.#createEndpoint);
     if (fallback === undefined) return;

@@ -4,7 +4,7 @@ import { request as secureRequest } from 'node:https';
 import { parseEndpoint, toSocketAddress } from './address.ts';
 import { buildTlsConnectOptions, type TlsOptions } from './tls.ts';
 
-export interface HttpResponse {
+export interface TextResponse {
   readonly text: string;
   readonly headers: IncomingMessage['headers'];
 }
@@ -16,7 +16,7 @@ export async function httpGet(
   tls: TlsOptions | undefined,
   signal: AbortSignal,
   token?: string,
-): Promise<HttpResponse> {
+): Promise<TextResponse> {
   const address = parseEndpoint(endpoint, tls !== undefined);
   const target = toSocketAddress(address);
   const options = {

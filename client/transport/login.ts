@@ -43,7 +43,7 @@ export interface Enroller {
 export const resolveSecret = (secret: Credentials['password' | 'token']): string | undefined =>
   typeof secret === 'function' ? secret() : secret;
 
-export class Login {
+export class Authenticator {
   readonly enroller: Enroller | undefined;
   readonly #user: string | undefined;
   readonly #password: Credentials['password'];

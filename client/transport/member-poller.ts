@@ -5,7 +5,7 @@ import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { KnownMembers, MemberUrls } from './known-members.ts';
-import type { Login } from './login.ts';
+import type { Authenticator } from './login.ts';
 
 const CALL_TIMEOUT_MS = 5_000;
 /** A denied request is written to the audit log, so it is repeated this many times less often. */
@@ -13,12 +13,12 @@ const DENIED_INTERVAL_FACTOR = 40;
 
 export class MemberPoller {
   readonly #members: KnownMembers;
-  readonly #login: Login;
+  readonly #login: Authenticator;
   readonly #task = new ScheduledTask(() => this.#poll(), { unref: true });
   #endpoint: Endpoint | undefined;
   #connectionCount = 0;
 
-  constructor(members: KnownMembers, login: Login) {
+  constructor(members: KnownMembers, login: Authenticator) {
     this.#members = members;
     this.#login = login;
   }

@@ -11,7 +11,7 @@ import type { EndpointSet } from './endpoint-set.ts';
 /** Timeout for a single connection attempt, after which the owner is notified. */
 const CONNECT_TIMEOUT_MS = 5_000;
 
-export interface StreamOwner<Res> {
+export interface PersistentStreamOwner<Res> {
   /** A new stream is open. Requests sent on earlier streams must be resent. */
   opened(): void;
   message(response: Res): void;
@@ -24,7 +24,7 @@ export interface StreamOwner<Res> {
 export class PersistentStream<Req extends object, Res extends object> {
   readonly #endpoints: EndpointSet;
   readonly #method: ClientRpc<Req, Res>;
-  readonly #owner: StreamOwner<Res>;
+  readonly #owner: PersistentStreamOwner<Res>;
   readonly #options: StreamOptions;
   #controller: AbortController | undefined;
   #stream: Duplex<Req, Res> | undefined;
@@ -32,7 +32,12 @@ export class PersistentStream<Req extends object, Res extends object> {
   #token: string | undefined;
   #restartReason: RosterError | undefined;
 
-  constructor(endpoints: EndpointSet, method: ClientRpc<Req, Res>, owner: StreamOwner<Res>, options: StreamOptions) {
+  constructor(
+    endpoints: EndpointSet,
+    method: ClientRpc<Req, Res>,
+    owner: PersistentStreamOwner<Res>,
+    options: StreamOptions,
+  ) {
     this.#endpoints = endpoints;
     this.#method = method;
     this.#owner = owner;

@@ -9,9 +9,9 @@ import type { ProbeResult } from '../../model/holds/catalog-state.ts';
 const PROBE_TIMEOUT_MS = 3_500;
 
 /** Resolves with undefined if the probe could not be performed. */
-export type Probe = (ip: string, port: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
+export type ConnectProbe = (ip: string, port: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
 
-export const probeAnyAddress: Probe = (host, port, signal) =>
+export const probeAnyAddress: ConnectProbe = (host, port, signal) =>
   new Promise((resolve) => {
     const socket = connect({ host, port }).unref();
     let unsubscribe = (): void => {};
@@ -34,5 +34,5 @@ export const probeAnyAddress: Probe = (host, port, signal) =>
 /**
  * Anyone with write permission controls these addresses, so link-local and metadata addresses are never probed or held.
  */
-export const probeTcp: Probe = async (ip, port, signal) =>
+export const probeTcp: ConnectProbe = async (ip, port, signal) =>
   isForbiddenAddress(ip) ? 'refused' : probeAnyAddress(ip, port, signal);

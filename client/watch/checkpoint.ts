@@ -14,7 +14,7 @@ import {
   type ResponseHeader,
 } from '../../core/wire/messages.ts';
 import type { EtcdClient, WatchEvent, WatchHistory } from '../kv/api.ts';
-import type { KeyRange } from '../kv/key.ts';
+import type { RequestRange } from '../kv/key.ts';
 
 /**
  * A listed range within these limits is compared in full, which also detects a rebuild that replayed a modified script.
@@ -48,7 +48,7 @@ export interface CheckpointStart {
 }
 
 export class Checkpoint implements WatchHistory {
-  readonly range: KeyRange;
+  readonly range: RequestRange;
   readonly createdMs = performance.now();
   unverifiedAt: number | undefined;
   readonly #client: Pick<EtcdClient, 'range'>;
@@ -63,7 +63,7 @@ export class Checkpoint implements WatchHistory {
   /** The fingerprint of every key, kept only while the range is small. */
   #fingerprints: Map<ByteString, Fingerprint> | undefined;
 
-  constructor(client: Pick<EtcdClient, 'range'>, range: KeyRange, start: CheckpointStart) {
+  constructor(client: Pick<EtcdClient, 'range'>, range: RequestRange, start: CheckpointStart) {
     const { revision, kvs, startRevision = 0, isFiltered } = start;
     this.#client = client;
     this.range = { key: range.key, range_end: range.range_end };

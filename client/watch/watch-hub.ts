@@ -45,7 +45,7 @@ interface Session {
   verifyingCount: number;
 }
 
-export class WatchHub implements WatchHost, HeartbeatHost {
+export class WatchMultiplexer implements WatchHost, HeartbeatHost {
   readonly readRevision: HeartbeatHost['readRevision'];
   revision = 0;
   responseCount = 0;

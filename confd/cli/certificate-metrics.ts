@@ -1,9 +1,9 @@
 /** The renderer's certificate metrics. Hosts are not labels, because any service can declare thousands. */
 import { Gauge, type Registry } from 'prom-client';
 import { CERTIFICATE_STATES } from '../../model/certificate-report.ts';
-import type { CertificateStatus } from '../routes/https/site-certificates.ts';
+import type { SiteCertificateReport } from '../routes/https/site-certificates.ts';
 
-export function addCertificateMetrics(registry: Registry, read: () => CertificateStatus | undefined): void {
+export function addCertificateMetrics(registry: Registry, read: () => SiteCertificateReport | undefined): void {
   const registers = [registry];
   new Gauge({
     name: 'roster_confd_certificate_problems',

@@ -12,7 +12,7 @@ import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
-import type { CertificateStatus } from '../routes/https/site-certificates.ts';
+import type { SiteCertificateReport } from '../routes/https/site-certificates.ts';
 import type { TrafficMonitor } from '../traffic/traffic-monitor.ts';
 import { addCertificateMetrics } from './certificate-metrics.ts';
 import { parseListenFlag } from './settings.ts';
@@ -41,7 +41,7 @@ export interface MonitoredRenderer {
   readonly trouble?: string | undefined;
   readonly freshness?: Freshness | undefined;
   readonly retainedKeys?: number;
-  readonly certificates?: CertificateStatus | undefined;
+  readonly certificates?: SiteCertificateReport | undefined;
   readonly holds?: readonly HoldStatus[] | undefined;
   readonly definitionErrors: readonly { file: string; message: string }[];
 }

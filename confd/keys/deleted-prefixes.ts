@@ -9,17 +9,17 @@ import { Notifier } from '../../lib/async/notifier.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { type Deletion, describeDeletion } from '../../model/releases/deletion.ts';
 import type { Values } from '../../model/releases/values.ts';
-import { DeletionLookup, type Lookup, type LookupClient } from './deletion-lookup.ts';
+import { DeletionLookup, type DeletionLookupResult, type LookupClient } from './deletion-lookup.ts';
 import { overlapsScope } from './release-records.ts';
 import { coversKey, type ScopeRange } from './scope.ts';
-import type { StoredKeys } from './stored-keys.ts';
+import type { BackingKeys } from './stored-keys.ts';
 
 /** Implemented by mirror.ts. */
 export interface DeletionHost {
   readonly client: MirrorClient & LookupClient;
   readonly tracker: FreshnessTracker;
   readonly log: Logger;
-  readonly stored: StoredKeys;
+  readonly stored: BackingKeys;
   readonly watching: boolean;
   findRanges(scopes: readonly string[]): ScopeRange[];
   reach(revision: number, signal: AbortSignal): Promise<void>;
@@ -105,7 +105,7 @@ export class DeletedPrefixes {
 
   async run(stopped: AbortSignal): Promise<void> {
     const { client, tracker, watching } = this.#host;
-    for (let lists: Lookup['lists'] = []; !stopped.aborted; ) {
+    for (let lists: DeletionLookupResult['lists'] = []; !stopped.aborted; ) {
       const signal = AbortSignal.any([stopped, this.#idle.signal]);
       await waitForChange(client, watching ? lists : [], { signal, tracker, source: this });
       this.#idle = new AbortController();
@@ -124,7 +124,7 @@ export class DeletedPrefixes {
     return this.#host.stored.hasKeyUnder(directory, (key) => !this.#deferredKeys.has(key) && coversKey(range, key));
   }
 
-  async #check(signal: AbortSignal): Promise<Lookup['lists']> {
+  async #check(signal: AbortSignal): Promise<DeletionLookupResult['lists']> {
     const current = this.#nextCheck++;
     const newRanges = [...this.#newRanges];
     const affected = this.#host.findRanges(this.#deletions.map(({ prefix }) => toPath(prefix)));
@@ -155,7 +155,7 @@ export class DeletedPrefixes {
   }
 
   /** The added keys count as deferred deletions, so they are dropped in the same way as last values. */
-  #fill(range: ScopeRange, stableValues: Lookup['stableValues'], check: number): void {
+  #fill(range: ScopeRange, stableValues: DeletionLookupResult['stableValues'], check: number): void {
     this.#newRanges.delete(range);
     for (const [prefix, values] of stableValues) {
       if (this.#hasLiveKey(range, toPath(prefix))) continue;

@@ -1,7 +1,7 @@
 /** Asks the store which released prefixes have lost all their keys. Anything unreadable counts as not deleted. */
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { DENIED_RETRY_MS, ignoreDenial } from '../../client/kv/denial.ts';
-import { type KeyRange, prefixRange } from '../../client/kv/key.ts';
+import { prefixRange, type RequestRange } from '../../client/kv/key.ts';
 import { ClientStore } from '../../client/kv/model-store.ts';
 import { get } from '../../client/kv/txn.ts';
 import { toLists } from '../../client/mirror/mirror.ts';
@@ -16,7 +16,7 @@ import { listRecordRanges, READS_MAX, type RecordListing, readRecords } from './
 
 export type LookupClient = Pick<EtcdClient, 'range' | 'txn'>;
 
-export interface Lookup {
+export interface DeletionLookupResult {
   readonly deletions: readonly Deletion[];
   /** The values of the stable release of each deleted prefix. */
   readonly stableValues: ReadonlyMap<string, Values>;
@@ -38,7 +38,11 @@ export class DeletionLookup {
   }
 
   /** Looks up the released prefixes around `scopes` for which `isSuspect` returns true, all at one revision. */
-  async find(scopes: readonly string[], isSuspect: (prefix: string) => boolean, signal: AbortSignal): Promise<Lookup> {
+  async find(
+    scopes: readonly string[],
+    isSuspect: (prefix: string) => boolean,
+    signal: AbortSignal,
+  ): Promise<DeletionLookupResult> {
     const { records = [], revision = 0 } = (await this.#readRecords(scopes, signal)) ?? {};
     const deletions: Deletion[] = [];
     const stableValues = new Map<string, Values>();
@@ -65,7 +69,7 @@ export class DeletionLookup {
    */
   async #confirm({ prefix, release }: Deletion, revision: number, signal: AbortSignal) {
     const bytes = utf8ToByteString(prefix);
-    const ranges: KeyRange[] = [prefixRange(prefix), { key: formatConfigurationKey(bytes), range_end: '' }];
+    const ranges: RequestRange[] = [prefixRange(prefix), { key: formatConfigurationKey(bytes), range_end: '' }];
     const success = ranges.map((range) => get(range, { revision, limit: 1 }));
     const response = await this.#client.txn({ success }, { signal }).catch(ignoreDenial);
     if (response === undefined) return undefined;

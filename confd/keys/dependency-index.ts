@@ -2,8 +2,8 @@
  * Finds the readers affected by a changed key, based on what each one read during its last render. The cost depends on
  * the key's depth, not on the number of readers.
  */
-import type { Change } from './key-tree.ts';
-import type { GlobRead, Reads } from './reader.ts';
+import type { TreeChange } from './key-tree.ts';
+import type { GlobRead, RenderReads } from './reader.ts';
 
 interface GlobEntry<T> {
   read: GlobRead;
@@ -22,14 +22,14 @@ function removeReader<T>(index: Map<string, Set<T>>, path: string, reader: T): v
 }
 
 export class DependencyIndex<T> {
-  readonly #reads = new Map<T, Reads>();
+  readonly #reads = new Map<T, RenderReads>();
   readonly #keys = new Map<string, Set<T>>();
   readonly #readersByDirectory = new Map<string, Set<T>>();
   /** Readers by directory and glob. */
   readonly #globs = new Map<string, Map<string, GlobEntry<T>>>();
 
   /** Replaces the recorded reads of `reader`. */
-  set(reader: T, reads: Reads): void {
+  set(reader: T, reads: RenderReads): void {
     this.delete(reader);
     this.#reads.set(reader, reads);
     for (const key of reads.keys) addReader(this.#keys, key, reader);
@@ -44,7 +44,7 @@ export class DependencyIndex<T> {
   }
 
   /** Returns the reads from the reader's last render. */
-  get(reader: T): Reads | undefined {
+  get(reader: T): RenderReads | undefined {
     return this.#reads.get(reader);
   }
 
@@ -65,7 +65,7 @@ export class DependencyIndex<T> {
   }
 
   /** Adds every reader affected by `change` to `found`. */
-  collectAffectedReaders(change: Change, found: Set<T>): void {
+  collectAffectedReaders(change: TreeChange, found: Set<T>): void {
     for (const reader of this.#keys.get(change.key) ?? []) found.add(reader);
     for (const path of change.names) for (const reader of this.#readersByDirectory.get(path) ?? []) found.add(reader);
     let at = change.key.lastIndexOf('/');

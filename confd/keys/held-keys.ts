@@ -13,17 +13,17 @@ import {
 } from '../../model/holds/catalog-state.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
-import type { Change, KeyTree } from './key-tree.ts';
-import type { StoredKeys } from './stored-keys.ts';
+import type { KeyTree, TreeChange } from './key-tree.ts';
+import type { BackingKeys } from './stored-keys.ts';
 
 export interface HeldKeysDeps {
   readonly client: MirrorClient;
   readonly tracker: FreshnessTracker;
   readonly log: Logger;
   readonly tree: KeyTree;
-  readonly stored: StoredKeys;
+  readonly stored: BackingKeys;
   /** Called when a marker, a probe or a deadline has changed the tree. */
-  onChange(changes: readonly Change[]): void;
+  onChange(changes: readonly TreeChange[]): void;
 }
 
 export class HeldKeys {
@@ -31,7 +31,7 @@ export class HeldKeys {
   readonly #deps: HeldKeysDeps;
   /** The held keys in the tree. */
   readonly #heldKeys = new Map<InstanceList, Set<string>>();
-  #loading: Promise<Change[]> | undefined;
+  #loading: Promise<TreeChange[]> | undefined;
 
   constructor(options: HoldOptions, deps: HeldKeysDeps) {
     const { client, tracker, log } = deps;
@@ -98,7 +98,7 @@ export class HeldKeys {
   }
 
   /** Must be called after each batch of keys. */
-  settle(): Change[] {
+  settle(): TreeChange[] {
     return this.#applyHolds(this.#reader.settle());
   }
 
@@ -114,8 +114,8 @@ export class HeldKeys {
     }
   }
 
-  #applySavedInstances(): Change[] {
-    const changes: (Change | undefined)[] = [];
+  #applySavedInstances(): TreeChange[] {
+    const changes: (TreeChange | undefined)[] = [];
     for (const { prefix, name, instances } of this.#reader.state.getLists()) {
       for (const [id, { isMissing, record }] of instances) {
         if (!isMissing) changes.push(this.#deps.stored.set(formatKey({ prefix, name, id }), record.value));
@@ -124,9 +124,9 @@ export class HeldKeys {
     return changes.filter((change) => change !== undefined);
   }
 
-  #applyHolds({ lists }: SettleResult): Change[] {
+  #applyHolds({ lists }: SettleResult): TreeChange[] {
     const { stored, tree } = this.#deps;
-    const changes: (Change | undefined)[] = [];
+    const changes: (TreeChange | undefined)[] = [];
     for (const list of lists) {
       const { prefix } = list;
       const held = new Map<string, string>();

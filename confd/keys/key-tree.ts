@@ -19,7 +19,7 @@ export interface KeyNode {
 }
 
 /** The effect of one write. */
-export interface Change {
+export interface TreeChange {
   key: string;
   /** Directories whose list of children or of subdirectories has changed. */
   names: readonly string[];
@@ -100,7 +100,7 @@ export class KeyTree {
   }
 
   /** Sets a key, which must be normalized. Returns undefined if the value is unchanged. */
-  set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
+  set(key: string, value: KeyValueText, isHeld = false): TreeChange | undefined {
     const names: string[] = [];
     let node = this.#root;
     for (const segment of splitKey(key) ?? []) {
@@ -125,7 +125,7 @@ export class KeyTree {
   }
 
   /** Removes a key. Returns undefined if there is none. */
-  delete(key: string): Change | undefined {
+  delete(key: string): TreeChange | undefined {
     let node = this.node(key) as Node | undefined;
     if (node?.value === undefined) return undefined;
     node.value = undefined;

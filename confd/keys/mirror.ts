@@ -31,7 +31,7 @@ import type { Values } from '../../model/releases/values.ts';
 import { DeletedPrefixes } from './deleted-prefixes.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { ChangeListener, KeyRequest, KeySource, KeySourceOptions } from './key-source.ts';
-import { type Change, isCleanKey, KeyTree } from './key-tree.ts';
+import { isCleanKey, KeyTree, type TreeChange } from './key-tree.ts';
 import { findDirectoryScopes, probeRange } from './narrow-scopes.ts';
 import { RetainedKeys } from './retained-keys.ts';
 import {
@@ -44,7 +44,7 @@ import {
   toKeyRange,
 } from './scope.ts';
 import { listSmallRanges } from './small-ranges.ts';
-import { type Overlay, StoredKeys } from './stored-keys.ts';
+import { BackingKeys, type ValueOverlay } from './stored-keys.ts';
 
 /** Maximum number of ranges listed concurrently. */
 const CONCURRENT_LISTS_MAX = 16;
@@ -98,7 +98,7 @@ export interface MirrorOptions extends KeySourceOptions {
 
 export class Mirror implements KeySource {
   readonly tree = new KeyTree();
-  readonly #storedKeys = new StoredKeys(this.tree);
+  readonly #storedKeys = new BackingKeys(this.tree);
   readonly #client: ListingClient;
   readonly #log: Logger;
   readonly tracker: FreshnessTracker;
@@ -132,7 +132,7 @@ export class Mirror implements KeySource {
       release: (released: readonly string[]) => this.#release(released),
     };
     this.#retainedKeys = new RetainedKeys(keys, options.retainMs);
-    const onChange = (changes: readonly Change[]): void => this.#publish(changes, this.#findNewestRevision());
+    const onChange = (changes: readonly TreeChange[]): void => this.#publish(changes, this.#findNewestRevision());
     const { tracker, tree } = this;
     this.#heldKeys = new HeldKeys(options.hold ?? {}, {
       client,
@@ -312,7 +312,7 @@ export class Mirror implements KeySource {
   }
 
   /** Atomically replaces or removes the overlay for the keys under `prefix`. */
-  setOverlay(prefix: string, overlay: Overlay | undefined): void {
+  setOverlay(prefix: string, overlay: ValueOverlay | undefined): void {
     this.#publish(this.#storedKeys.replace(prefix, overlay), this.#findNewestRevision());
   }
 
@@ -418,7 +418,7 @@ export class Mirror implements KeySource {
   #applyEvents(range: MirrorRange, events: readonly Event[], revision: number): void {
     // A concurrent list already included this revision.
     if (revision <= range.frontier) return;
-    const changes: Change[] = [];
+    const changes: TreeChange[] = [];
     const deletedKeys: string[] = [];
     for (const { type, kv } of events) {
       if (kv === undefined) continue;
@@ -439,7 +439,7 @@ export class Mirror implements KeySource {
     this.#publish([...changes, ...deletions, ...this.#heldKeys.settle()], revision);
   }
 
-  #set(range: MirrorRange, key: string, { value, lease }: KeyValue): Change | undefined {
+  #set(range: MirrorRange, key: string, { value, lease }: KeyValue): TreeChange | undefined {
     this.deletedPrefixes?.notePut(range, key);
     this.#retainedKeys.confirm(key, lease !== 0n);
     return this.#storedKeys.set(key, decodeValue(value));
@@ -447,7 +447,7 @@ export class Mirror implements KeySource {
 
   #fill(range: ScopeRange, values: Values): string[] {
     const added: string[] = [];
-    const changes: Change[] = [];
+    const changes: TreeChange[] = [];
     for (const [raw, value] of values) {
       const key = this.#toTreeKey(range, raw);
       // The range may have been dropped during the lookup.
@@ -461,7 +461,7 @@ export class Mirror implements KeySource {
   }
 
   /** Instances and other leased keys are expected to disappear, so they are never deferred. */
-  #deleteOrDefer(range: MirrorRange, keys: readonly string[]): Change[] {
+  #deleteOrDefer(range: MirrorRange, keys: readonly string[]): TreeChange[] {
     const isEphemeral = (key: string): boolean => this.#retainedKeys.isLeased(key) || this.#heldKeys.isTracked(key);
     const permanent = keys.filter((key) => !isEphemeral(key));
     const changes = keys.filter(isEphemeral).flatMap((key) => this.#delete(key) ?? []);
@@ -469,7 +469,7 @@ export class Mirror implements KeySource {
     return changes.concat(due.flatMap((key) => this.#delete(key) ?? []));
   }
 
-  #delete(key: string): Change | undefined {
+  #delete(key: string): TreeChange | undefined {
     this.deletedPrefixes?.forget(key);
     this.#retainedKeys.forget(key);
     return this.#storedKeys.delete(key);
@@ -492,7 +492,7 @@ export class Mirror implements KeySource {
     return coversKey(range, key) ? key : undefined;
   }
 
-  #publish(changes: readonly Change[], revision: number): void {
+  #publish(changes: readonly TreeChange[], revision: number): void {
     if (changes.length > 0) for (const listener of this.#listeners) listener(changes, revision);
   }
 
@@ -557,8 +557,8 @@ export class Mirror implements KeySource {
   }
 
   /** Replaces a range's keys with those in the list, and returns the changes to the tree. */
-  #replaceRangeKeys(range: MirrorRange, { kvs, revision }: RangeList, cause: ListCause): Change[] {
-    const changes: Change[] = [];
+  #replaceRangeKeys(range: MirrorRange, { kvs, revision }: RangeList, cause: ListCause): TreeChange[] {
+    const changes: TreeChange[] = [];
     const seen = new Map<string, KeyValue>();
     let isReset = cause === 'reset';
     for (const kv of kvs) {

@@ -10,7 +10,7 @@ import type { InferredScopes } from './inferred-scopes.ts';
 import { hasStoredKey, type KeyNode, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
-export interface KeyPair {
+export interface TemplatePair {
   key: string;
   /** Arbitrary bytes, encoded by byte-text.ts. */
   value: string;
@@ -25,7 +25,7 @@ export interface GlobRead {
 }
 
 /** Everything that one render read, as full keys. */
-export interface Reads {
+export interface RenderReads {
   /** Keys whose presence or value was read. */
   readonly keys: ReadonlySet<string>;
   /** Directories whose children were listed. */
@@ -41,7 +41,7 @@ export class ReadError extends Error {
 /** Transforms the value of a full key before a template receives it. */
 type ValueTransform = (key: string, value: string) => string;
 
-export class Reader {
+export class TrackingReader {
   readonly #tree: KeyTree;
   readonly #prefix: string;
   readonly #scopes: readonly string[];
@@ -79,7 +79,7 @@ export class Reader {
     return this.#visitedCount;
   }
 
-  get reads(): Reads {
+  get reads(): RenderReads {
     return { keys: this.#keys, names: this.#listedDirectories, globs: this.#globs };
   }
 
@@ -107,7 +107,7 @@ export class Reader {
   }
 
   /** Returns the key-value pairs whose key (without the prefix) matches a Go glob, sorted by key. */
-  glob(pattern: string): KeyPair[] {
+  glob(pattern: string): TemplatePair[] {
     const glob = compileGlob(pattern);
     if (!pattern.startsWith('/')) {
       this.#outOfScopePaths.set(pattern, `/${pattern}`);
@@ -120,7 +120,7 @@ export class Reader {
     this.#require(isLiteral ? [directory, ...glob.segments!].join('/') : directory, !isLiteral);
     const start = this.#tree.node(directory);
     if (start === undefined) return [];
-    const pairs: KeyPair[] = [];
+    const pairs: TemplatePair[] = [];
     const add = (node: KeyNode) => {
       if (this.#isReadable(node.path) && this.#hasValue(node))
         pairs.push({ key: this.#stripPrefix(node.path), value: this.#readText(node) });

@@ -1,11 +1,11 @@
 /** Summarizes template reads for operators, as keys and directories (which end with a slash). */
-import type { Reads } from './reader.ts';
+import type { RenderReads } from './reader.ts';
 
 /** Cached because a render's reads never change, but are requested again on every state change. */
-const summaryCache = new WeakMap<Reads, readonly string[]>();
+const summaryCache = new WeakMap<RenderReads, readonly string[]>();
 
 /** Returns at most `max` sorted entries. If there are more, the deepest keys are collapsed into their directories. */
-export function summarizeReads(all: Iterable<Reads>, max: number): string[] {
+export function summarizeReads(all: Iterable<RenderReads>, max: number): string[] {
   const entries = new Set<string>();
   for (const reads of all) {
     let summary = summaryCache.get(reads);

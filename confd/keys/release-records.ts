@@ -1,7 +1,7 @@
 /** Reads the configuration and canary records that concern a renderer's scopes. */
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { filterReadable, isDenial } from '../../client/kv/denial.ts';
-import { type KeyRange, keyBytes, prefixRange } from '../../client/kv/key.ts';
+import { keyBytes, prefixRange, type RequestRange } from '../../client/kv/key.ts';
 import { get } from '../../client/kv/txn.ts';
 import { toLists } from '../../client/mirror/mirror.ts';
 import { type ByteString, byteStringToUtf8, toByteString } from '../../core/util/bytes.ts';
@@ -31,7 +31,7 @@ export function overlapsScope(prefix: string, scope: string): boolean {
  * Returns the record ranges for every configuration that includes a key in `scopes`. Watching all other configurations
  * too would multiply the store's load on each release.
  */
-export function listRecordRanges(scopes: readonly string[]): KeyRange[] {
+export function listRecordRanges(scopes: readonly string[]): RequestRange[] {
   const descendants = new Set(scopes.map((scope) => `${CONFIGURATIONS_PREFIX}${scope}/`));
   const ancestors = new Set(
     scopes.flatMap((scope) => {
@@ -49,10 +49,10 @@ export function listRecordRanges(scopes: readonly string[]): KeyRange[] {
 /** Skips ranges that the user cannot read, such as the records of parent prefixes. Rejects if none is readable. */
 export async function readRecords(
   client: Pick<EtcdClient, 'txn'>,
-  separate: readonly KeyRange[],
+  separate: readonly RequestRange[],
   signal: AbortSignal,
 ): Promise<RecordListing> {
-  const list = async (ranges: readonly KeyRange[]): Promise<RecordListing> => {
+  const list = async (ranges: readonly RequestRange[]): Promise<RecordListing> => {
     const response = await client.txn({ success: ranges.map((range) => get(range)) }, { signal });
     const lists = toLists(ranges, response);
     const pairs = lists.flatMap(({ kvs }) => kvs);

@@ -2,7 +2,7 @@
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { waitForAbort, withChildSignal } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import type { Instance } from '../../model/releases/canary.ts';
+import type { CanaryCandidate } from '../../model/releases/canary.ts';
 import type { KeySource, KeySourceFactory } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
@@ -14,7 +14,7 @@ export const openReleasedKeys =
     client: EtcdClient,
     name: string,
     protection: Pick<MirrorOptions, 'hold' | 'keepsDeletedPrefixes'> = {},
-    labels: Instance['labels'] = {},
+    labels: CanaryCandidate['labels'] = {},
   ): KeySourceFactory =>
   (log, options) =>
     new ReleaseAwareMirror(client, log, { ...options, ...protection, instance: { name, labels } });
@@ -23,7 +23,7 @@ class ReleaseAwareMirror extends Mirror implements KeySource {
   readonly releases: CanaryOverlay;
   readonly #infersScopes: boolean;
 
-  constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { instance: Instance }) {
+  constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { instance: CanaryCandidate }) {
     super(client, log, options);
     this.releases = new CanaryOverlay(client, this, options.instance, log);
     this.#infersScopes = options.infersScopes ?? false;

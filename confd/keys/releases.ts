@@ -5,7 +5,7 @@
 
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { DENIED_RETRY_MS, rethrowWithDeniedRange } from '../../client/kv/denial.ts';
-import type { KeyRange } from '../../client/kv/key.ts';
+import type { RequestRange } from '../../client/kv/key.ts';
 import { ClientStore } from '../../client/kv/model-store.ts';
 import { get } from '../../client/kv/txn.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -17,12 +17,12 @@ import { Backoff } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
 import { type Assignment, assignRelease, loadCanaryChanges } from '../../model/releases/assignment.ts';
-import type { Instance } from '../../model/releases/canary.ts';
+import type { CanaryCandidate } from '../../model/releases/canary.ts';
 import { CANARY_NAME } from '../../model/releases/key-layout.ts';
 import { parseState } from '../../model/releases/state.ts';
 import { listRecordRanges, overlapsScope, type RecordListing, readRecords } from './release-records.ts';
 import { inScope } from './scope.ts';
-import type { Overlay } from './stored-keys.ts';
+import type { ValueOverlay } from './stored-keys.ts';
 
 export interface RendererAssignment extends Assignment {
   /** Includes a trailing slash. */
@@ -40,14 +40,14 @@ interface AssignmentState extends RendererAssignment {
 export interface OverlayTarget {
   readonly tracker: FreshnessTracker;
   reach(revision: number, signal: AbortSignal): Promise<void>;
-  setOverlay(prefix: string, overlay: Overlay | undefined): void;
+  setOverlay(prefix: string, overlay: ValueOverlay | undefined): void;
 }
 
 export class CanaryOverlay {
   readonly #client: EtcdClient;
   readonly #keys: OverlayTarget;
   /** Named after the node, so that all files on that node use the same release. */
-  readonly #instance: Instance;
+  readonly #instance: CanaryCandidate;
   readonly #log: Logger;
   readonly #stopped = new AbortController();
   readonly #listeners = new Set<() => void>();
@@ -67,7 +67,7 @@ export class CanaryOverlay {
   readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MS);
   #ready: Promise<void>;
 
-  constructor(client: EtcdClient, keys: OverlayTarget, instance: Instance, log: Logger) {
+  constructor(client: EtcdClient, keys: OverlayTarget, instance: CanaryCandidate, log: Logger) {
     this.#client = client;
     this.#keys = keys;
     this.#instance = instance;
@@ -158,7 +158,7 @@ export class CanaryOverlay {
     }
   }
 
-  #read(ranges: readonly KeyRange[], signal: AbortSignal): Promise<RecordListing> {
+  #read(ranges: readonly RequestRange[], signal: AbortSignal): Promise<RecordListing> {
     const reads = ranges.map((range) => get(range));
     return readRecords(this.#client, ranges, signal).catch((error: unknown) =>
       rethrowWithDeniedRange(error, this.#client, reads, { signal }),

@@ -2,7 +2,7 @@
  * Scopes describe the keys that a template resource requests. A scope is a normalized path ('' for all keys) that
  * covers the key with that name and all keys under it: `/web` does not cover `/web-admin`.
  */
-import type { KeyRange } from '../../client/kv/key.ts';
+import type { RequestRange } from '../../client/kv/key.ts';
 import { type ByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { cleanPath } from '../../lib/text/go-path.ts';
 
@@ -52,7 +52,7 @@ export function singleKeyToRange(key: string): { start: ByteString; end: ByteStr
 }
 
 /** A permission on a single key does not cover the equivalent range. */
-export function toKeyRange({ start, end }: Pick<ScopeRange, 'start' | 'end'>): KeyRange {
+export function toKeyRange({ start, end }: Pick<ScopeRange, 'start' | 'end'>): RequestRange {
   return { key: start, range_end: end === `${start}\0` ? '' : end };
 }
 

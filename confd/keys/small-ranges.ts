@@ -1,6 +1,6 @@
 /** Lists many small ranges in a single request, because per-request overhead far exceeds the cost of their keys. */
 import type { EtcdClient } from '../../client/kv/api.ts';
-import type { KeyRange } from '../../client/kv/key.ts';
+import type { RequestRange } from '../../client/kv/key.ts';
 import { DEFAULT_PAGE_SIZE } from '../../client/kv/pages.ts';
 import type { RangeList } from '../../client/mirror/mirror.ts';
 import { RosterError } from '../../core/errors.ts';
@@ -13,7 +13,7 @@ import { RangeRequest } from '../../core/wire/messages.ts';
  */
 export async function listSmallRanges(
   client: Pick<EtcdClient, 'txn'>,
-  ranges: readonly KeyRange[],
+  ranges: readonly RequestRange[],
   revision: number,
   signal: AbortSignal,
 ): Promise<(RangeList | undefined)[]> {

@@ -3,14 +3,14 @@
  * kept here.
  */
 import type { KeyValueText } from '../../lib/text/byte-text.ts';
-import { type Change, isCleanKey, type KeyNode, type KeyTree } from './key-tree.ts';
+import { isCleanKey, type KeyNode, type KeyTree, type TreeChange } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
 /** Undefined represents a missing key. */
 type Value = KeyValueText | undefined;
 
 /** Indexed by key. `value` is visible for as long as the stored value equals `before`. */
-export type Overlay = ReadonlyMap<string, { readonly before: Value; readonly value: Value }>;
+export type ValueOverlay = ReadonlyMap<string, { readonly before: Value; readonly value: Value }>;
 
 interface OverlayEntry {
   readonly before: Value;
@@ -18,7 +18,7 @@ interface OverlayEntry {
   stored: Value;
 }
 
-export class StoredKeys {
+export class BackingKeys {
   readonly #tree: KeyTree;
   readonly #overlayEntries = new Map<string, OverlayEntry>();
 
@@ -27,14 +27,14 @@ export class StoredKeys {
   }
 
   /** Returns undefined if the tree does not change. */
-  set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
+  set(key: string, value: KeyValueText, isHeld = false): TreeChange | undefined {
     const overlaid = this.#overlayEntries.get(key);
     if (overlaid === undefined) return this.#tree.set(key, value, isHeld);
     return isHeld ? undefined : this.#store(key, overlaid, value);
   }
 
   /** Returns undefined if the tree does not change. */
-  delete(key: string): Change | undefined {
+  delete(key: string): TreeChange | undefined {
     const overlaid = this.#overlayEntries.get(key);
     return overlaid === undefined ? this.#tree.delete(key) : this.#store(key, overlaid, undefined);
   }
@@ -63,8 +63,8 @@ export class StoredKeys {
   }
 
   /** Replaces or removes the overlay for the keys under `prefix`. */
-  replace(prefix: string, overlay: Overlay = new Map()): Change[] {
-    const changes: (Change | undefined)[] = [];
+  replace(prefix: string, overlay: ValueOverlay = new Map()): TreeChange[] {
+    const changes: (TreeChange | undefined)[] = [];
     for (const [key, { stored }] of this.#overlayEntries) {
       if (!key.startsWith(prefix) || overlay.has(key)) continue;
       this.#overlayEntries.delete(key);
@@ -80,12 +80,12 @@ export class StoredKeys {
     return changes.filter((change) => change !== undefined);
   }
 
-  #store(key: string, overlaid: OverlayEntry, stored: Value): Change | undefined {
+  #store(key: string, overlaid: OverlayEntry, stored: Value): TreeChange | undefined {
     overlaid.stored = stored;
     return this.#writeToTree(key, isSameValue(stored, overlaid.before) ? overlaid.value : stored);
   }
 
-  #writeToTree(key: string, value: Value): Change | undefined {
+  #writeToTree(key: string, value: Value): TreeChange | undefined {
     return value === undefined ? this.#tree.delete(key) : this.#tree.set(key, value);
   }
 }

@@ -1,7 +1,7 @@
 /** Renders a built-in template outside the renderer, for given sites. */
 
 import { KeyTree } from '../keys/key-tree.ts';
-import { Reader } from '../keys/reader.ts';
+import { TrackingReader } from '../keys/reader.ts';
 import { NameCache } from '../templates/name-lookups.ts';
 import type { CertificateSet, RoutedSite, RouteSource } from '../templates/sources/routes.ts';
 import { compileTemplate } from '../templates/template-engine.ts';
@@ -29,5 +29,5 @@ export function renderBuiltIn(
   const sources = { settings: options, routes, includes, judge: acceptAll, standalone, saveTable: undefined };
   const proxy = buildTemplateData({ ...sources, exportCertificates: () => certificates?.directory ?? '' }).data;
   const inputs = { names: new NameCache(), now: new Date(), routes, proxy };
-  return template.render(new Reader(new KeyTree(), '', []), inputs).toString();
+  return template.render(new TrackingReader(new KeyTree(), '', []), inputs).toString();
 }

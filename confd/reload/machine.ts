@@ -116,7 +116,7 @@ export interface ReloadFailure extends Failure {
   readonly isHarmful: boolean;
 }
 
-export interface Rollback {
+interface Rollback {
   readonly failure: ReloadFailure;
   /** When the failed reload began. */
   readonly sinceMs: number;
@@ -126,7 +126,7 @@ export interface Rollback {
   readonly restored: ReadonlySet<string>;
 }
 
-export interface Step {
+export interface ReloadStep {
   readonly kind: 'write' | 'reload' | 'restore' | 'commit';
   readonly sets: ReadonlySet<string>;
   /** Set once the reload has failed. */
@@ -144,7 +144,7 @@ export interface Outage {
 export interface GroupState {
   /** Only the sets that have not loaded their first candidate. */
   readonly sets: ReadonlyMap<string, SetState>;
-  readonly step: Step | undefined;
+  readonly step: ReloadStep | undefined;
   readonly retries: RetryTable;
   readonly outage: Outage | undefined;
   /** Whether the service needs a reload even if no set is pending. */
@@ -159,7 +159,7 @@ export interface GroupState {
   readonly lastRestoreMs: number;
 }
 
-export interface Offer {
+export interface FileSetOffer {
   readonly set: string;
   readonly options: SetOptions;
   readonly candidates: readonly Candidate[] | undefined;
@@ -178,7 +178,7 @@ export interface SetResult {
 }
 
 export type GroupEvent =
-  | { readonly kind: 'offer'; readonly offers: readonly Offer[] }
+  | { readonly kind: 'offer'; readonly offers: readonly FileSetOffer[] }
   /** A removed set is never offered again. */
   | { readonly kind: 'remove'; readonly sets: ReadonlySet<string> }
   | { readonly kind: 'staged' | 'written' | 'restored'; readonly results: readonly SetResult[] }
@@ -257,7 +257,12 @@ export function findNextTickMs(state: GroupState, policy: Policy, nowMs: number)
   return times.reduce((next, time) => (time > nowMs ? Math.min(next, time) : next), Number.POSITIVE_INFINITY);
 }
 
-function offerCandidates(state: GroupState, offers: readonly Offer[], policy: Policy, nowMs: number): GroupState {
+function offerCandidates(
+  state: GroupState,
+  offers: readonly FileSetOffer[],
+  policy: Policy,
+  nowMs: number,
+): GroupState {
   const sets = new Map(state.sets);
   const newEdits: Candidate[] = [];
   const changed: Candidate[] = [];
@@ -436,7 +441,7 @@ function finishRestore(state: GroupState, results: readonly SetResult[], policy:
   const next = updateSets(state, disks.keys(), (_each, set) => ({ written: undefined, disk: disks.get(set)! }));
   if (rollback === undefined) return { ...next, step: undefined };
   if (disks.size === 0 || [...disks.values()].includes('unchecked')) return recordOutage(next, rollback, policy, nowMs);
-  const step: Step = { kind: 'reload', sets, rollback: { ...rollback, restored: new Set(disks.keys()) } };
+  const step: ReloadStep = { kind: 'reload', sets, rollback: { ...rollback, restored: new Set(disks.keys()) } };
   return { ...next, step, lastReloadMs: nowMs };
 }
 

@@ -5,7 +5,7 @@ import type { Logger } from '../../lib/log/log.ts';
 import { type Command, describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
-import type { Verdict } from './observe/observation.ts';
+import type { ReloadVerdict } from './observe/observation.ts';
 import { type RedactionPolicy, redactResult } from './redact-output.ts';
 import type { ReloadAction } from './reload-action.ts';
 
@@ -31,7 +31,7 @@ export interface ReloadPlan {
   /** Describes the action. */
   readonly text: string;
   /** Runs the action and waits for its confirmations. */
-  act(timeoutMs: number): Promise<Verdict>;
+  act(timeoutMs: number): Promise<ReloadVerdict>;
   /** The steps of all affected resources. */
   readonly steps: readonly ReloadSteps[];
   readonly dests: readonly string[];
@@ -43,7 +43,7 @@ export interface ReloadPlan {
 
 /** A failed reload that is unsafe to retry immediately. */
 export class HarmfulReloadError extends Error {
-  /** See {@link Verdict.isReplaced}. */
+  /** See {@link ReloadVerdict.isReplaced}. */
   readonly isReplaced: () => Promise<boolean>;
 
   constructor(message: string, isReplaced: () => Promise<boolean>) {

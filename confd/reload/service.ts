@@ -2,7 +2,7 @@
 import type { Logger } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { observeReload } from './confirmation.ts';
-import type { Verdict } from './observe/observation.ts';
+import type { ReloadVerdict } from './observe/observation.ts';
 import type { RedactionPolicy } from './redact-output.ts';
 import { type ReloadSteps, reload } from './reload.ts';
 import { describeAction, type ReloadAction, runAction } from './reload-action.ts';
@@ -35,7 +35,7 @@ export interface ReloadOutcome {
   confirms(steps: ReloadSteps): boolean;
 }
 
-export class Service {
+export class ReloadedService {
   readonly #action: ReloadAction;
   readonly #settings: ServiceSettings;
   readonly #child: SupervisedChild | undefined;
@@ -93,7 +93,7 @@ export class Service {
     else if (this.#child !== undefined) await children.stop(this.#child);
   }
 
-  async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<Verdict> {
+  async #act(confirming: readonly ReloadSteps[], timeoutMs: number): Promise<ReloadVerdict> {
     const [action, child] = [this.#action, this.#child];
     const recipient = { isPidFile: action.kind === 'process', child };
     const observations = await Promise.all(

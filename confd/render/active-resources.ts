@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isMountInternal } from '../../lib/files/settled.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { DependencyIndex } from '../keys/dependency-index.ts';
-import type { Change } from '../keys/key-tree.ts';
+import type { TreeChange } from '../keys/key-tree.ts';
 import { isProxyTarget, resolveIncludeDir } from '../proxies/proxy-template.ts';
 import { expandActionPlaceholders } from '../reload/reload-action.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
@@ -140,7 +140,7 @@ export class ActiveResources {
     for (const { set, group } of this.#rolloutSets.values()) group.schedule(set);
   }
 
-  handleKeyChanges(changes: readonly Change[], revision?: number): void {
+  handleKeyChanges(changes: readonly TreeChange[], revision?: number): void {
     const affected = new Set<string>();
     for (const change of changes) {
       const found = new Set<KeyReader>();

@@ -16,7 +16,7 @@ import {
 } from '../../model/services/layout.ts';
 import { digestInstances } from '../../model/services/list-digest.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import type { Reads } from '../keys/reader.ts';
+import type { RenderReads } from '../keys/reader.ts';
 import { inScope } from '../keys/scope.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
@@ -78,7 +78,7 @@ export class AppliedServices {
    */
   capture(
     resource: TemplateResource,
-    reads: Reads,
+    reads: RenderReads,
     used: ReadonlySet<string>,
     received?: Pick<ServiceReader, 'unusable' | 'held'>,
   ): ServiceLists {
@@ -132,7 +132,7 @@ export class AppliedServices {
   }
 
   /** Only complete directories count, because the tree has no keys outside the scopes. */
-  *#findKeyUses({ scopes, prefix }: TemplateResource, reads: Reads): Generator<[InstanceLayout, string]> {
+  *#findKeyUses({ scopes, prefix }: TemplateResource, reads: RenderReads): Generator<[InstanceLayout, string]> {
     const globs = [...reads.globs.values()].flatMap(({ directory, glob }) => {
       const roots = Object.values(DEFAULT_PREFIXES).filter((root) => inScope(directory, root));
       return [directory, ...roots.filter((root) => glob.match(`${root}/name/id`.slice(prefix.length)))];

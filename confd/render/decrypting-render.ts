@@ -10,7 +10,7 @@ import { toErrorMessage } from '../../lib/log/log.ts';
 import { containsCiphertext } from '../../model/config/encrypted-value.ts';
 import type { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import { Reader, type Reads } from '../keys/reader.ts';
+import { type RenderReads, TrackingReader } from '../keys/reader.ts';
 import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
 import { ServiceReader } from '../services/service-reader.ts';
@@ -32,9 +32,9 @@ export class DecryptingRender {
   readonly #tree: KeyTree;
   readonly #keys: SecretKeys | undefined;
   readonly #item: string | undefined;
-  readonly #reader: Reader;
+  readonly #reader: TrackingReader;
   /** Reader for the second run. Undefined until a secret has been decrypted. */
-  #ciphertextReader: Reader | undefined;
+  #ciphertextReader: TrackingReader | undefined;
   #encryptedKey: string | undefined;
   /** Why the current run could not decrypt a value. */
   #decryptError: Error | undefined;
@@ -52,7 +52,7 @@ export class DecryptingRender {
     this.#tree = tree;
     this.#keys = keys;
     this.#item = item;
-    this.#reader = new Reader(tree, resource.prefix, listReadableScopes(resource), (key, value) =>
+    this.#reader = new TrackingReader(tree, resource.prefix, listReadableScopes(resource), (key, value) =>
       this.#decrypt(key, value),
     )
       .withHeld(resource.holds)
@@ -62,7 +62,7 @@ export class DecryptingRender {
   }
 
   /** Everything read so far, including by failed runs. */
-  get reads(): Reads {
+  get reads(): RenderReads {
     return this.#reader.reads;
   }
 
@@ -110,7 +110,7 @@ export class DecryptingRender {
     };
   }
 
-  #tryRender(template: CompiledTemplate, reader: Reader, moment: RenderInputs): Buffer | Error {
+  #tryRender(template: CompiledTemplate, reader: TrackingReader, moment: RenderInputs): Buffer | Error {
     const key = this.#item;
     try {
       const item = key === undefined ? undefined : { key, value: reader.value(key) ?? '' };
@@ -133,7 +133,7 @@ export class DecryptingRender {
     this.#encryptedKey ??= key;
     try {
       const onDecrypted = () => {
-        this.#ciphertextReader ??= new Reader(
+        this.#ciphertextReader ??= new TrackingReader(
           this.#tree,
           this.#resource.prefix,
           listReadableScopes(this.#resource),

@@ -4,7 +4,7 @@
  */
 import { selectsVariable } from '../keys/backends/environment.ts';
 import { KeyTree } from '../keys/key-tree.ts';
-import { Reader } from '../keys/reader.ts';
+import { TrackingReader } from '../keys/reader.ts';
 import { inScope } from '../keys/scope.ts';
 import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
@@ -22,7 +22,7 @@ function mayBeEnvironmentVariable({ variables, prefix, scopes }: TemplateResourc
 }
 
 /** Returns a one-sentence warning about out-of-scope reads and how to fix them, or undefined if there are none. */
-export function describeOutOfScopeReads(resource: TemplateResource, reader: Reader): string | undefined {
+export function describeOutOfScopeReads(resource: TemplateResource, reader: TrackingReader): string | undefined {
   if (reader.outside.size === 0) return undefined;
   const { prefix } = resource;
   const paths = [...reader.outside.keys()].filter(
@@ -41,7 +41,7 @@ export function describeOutOfScopeReads(resource: TemplateResource, reader: Read
 
 /** Like {@link describeOutOfScopeReads}, but checks the literal paths in a template's calls without rendering it. */
 export function describeLiteralOutsideKeys(resource: TemplateResource, template: CompiledTemplate): string | undefined {
-  const reader = new Reader(new KeyTree(), resource.prefix, listReadableScopes(resource));
+  const reader = new TrackingReader(new KeyTree(), resource.prefix, listReadableScopes(resource));
   for (const { name, args } of template.outline().calls) {
     const [path] = args;
     if (path === undefined) continue;

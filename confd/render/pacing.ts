@@ -123,8 +123,8 @@ export class Pacing {
     return this.#isStarted && isStable(this.#rollout.state);
   }
 
-  /** Whether the files on disk are deliberately held back from the last render. */
-  get isHolding(): boolean {
+  /** Whether the files on disk are deliberately kept behind the last render. */
+  get isDeferring(): boolean {
     return this.#isStarted && this.#rollout.state.target.id !== this.#latestOffer?.id;
   }
 
@@ -153,8 +153,8 @@ export class Pacing {
   }
 
   /** Releases of the files on disk, while the service is using those files instead of the last render. */
-  get heldReleases(): Origin['releases'] | undefined {
-    const isWaiting = this.isHolding && !this.isVerifying && this.#rollout.state.health.kind === 'healthy';
+  get deferredReleases(): Origin['releases'] | undefined {
+    const isWaiting = this.isDeferring && !this.isVerifying && this.#rollout.state.health.kind === 'healthy';
     if (!isWaiting && this.failure === undefined) return undefined;
     // Preexisting files have no known release. Report 0, because a host that reports nothing is not listed at all.
     const { releases } = this.#rollout.target;
@@ -209,7 +209,7 @@ export class Pacing {
       this.#isFinalCure = phase.kind === 'curing' && phase.isFinal === true;
     }
     // Outside a turn, only manually modified files are repaired.
-    const isRepair = !this.isHolding && this.#units.every(({ output }) => output !== undefined);
+    const isRepair = !this.isDeferring && this.#units.every(({ output }) => output !== undefined);
     return this.isTargetDue || isRepair ? target.payload.files : undefined;
   }
 
@@ -236,7 +236,7 @@ export class Pacing {
 
   recordFailure(reason: string, cause: Failure, isInconclusive = false): void {
     if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
-    if (!this.isHolding) this.#failureCause = cause;
+    if (!this.isDeferring) this.#failureCause = cause;
     this.#unjudgedFailures++;
     void this.#rollout.noteExit({ reason, isClean: false, isInconclusive }).finally(() => this.#unjudgedFailures--);
   }
@@ -270,7 +270,7 @@ export class Pacing {
     if (!isRunning) return;
     this.#rollout.noteStarted();
     this.#confirmHealth(false);
-    if (this.isHolding)
+    if (this.isDeferring)
       this.#log.info({ resource: this.#resource.file }, "the files will be updated in this host's turn");
   }
 
@@ -319,7 +319,7 @@ export class Pacing {
       if (!ok && this.#host.hasReloadedSince(probedMs)) continue;
       failures = ok ? 0 : failures + 1;
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
-      if (!ok && !this.isHolding) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };
+      if (!ok && !this.isDeferring) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };
       this.#rollout.noteHealth(ok, this.#probePassedMs);
     }
   }

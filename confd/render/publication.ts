@@ -6,7 +6,7 @@ import { summarizeReads } from '../keys/reads-summary.ts';
 import { describeAction, expandActionPlaceholders, type ReloadAction } from '../reload/reload-action.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { createExcerpt, type OnDisk, type OutputExcerpt, type TargetHistory } from '../targets/target-history.ts';
-import type { KeyIndex, KeyReader, UnitStatus } from './unit-types.ts';
+import type { KeyReader, KeyReaderIndex, UnitStatus } from './unit-types.ts';
 
 /** Maximum length of a published error, which may quote command output. */
 const ERROR_LENGTH_MAX = 4_096;
@@ -46,7 +46,7 @@ export function describeTemplate(
   template: DescribedTemplate,
   directory: string,
   reloads: DescribedReloads,
-  readBy: KeyIndex,
+  readBy: KeyReaderIndex,
   rejection?: Failure,
 ): PublishedTemplate {
   const { file, index, src, dest, scopes, forEach, infersKeys } = template.resource;

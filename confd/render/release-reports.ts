@@ -8,7 +8,7 @@ import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
 import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 
 /** `pending`: a change is in progress. `failed`: the files do not match the current keys. */
-export type Progress = 'pending' | 'failed' | 'done';
+export type RenderProgress = 'pending' | 'failed' | 'done';
 
 /** Maximum number of configurations in one template's report. */
 const REPORTED_CONFIGS_MAX = 100;
@@ -25,7 +25,7 @@ export class ReleaseReports {
   }
 
   /** Rejects the canaries that a failed template reads. */
-  rejectFailedCanaries(template: PublishedTemplate, progress: Progress): void {
+  rejectFailedCanaries(template: PublishedTemplate, progress: RenderProgress): void {
     if (progress !== 'failed' || template.error === undefined) return;
     for (const { prefix } of this.#findAssignments(template)) {
       this.#overlay.rejectCanary(prefix, `${template.resource}: ${redactError(template, prefix)}`);
@@ -36,7 +36,7 @@ export class ReleaseReports {
    * Adds the release fields, which keep their previous values while a change is in progress. `running` overrides the
    * running releases.
    */
-  describe(template: PublishedTemplate, progress: Progress, running?: ReleaseReport['runs']): PublishedTemplate {
+  describe(template: PublishedTemplate, progress: RenderProgress, running?: ReleaseReport['runs']): PublishedTemplate {
     const { resource } = template;
     const last = this.#reports.get(resource) ?? { runs: {}, refuses: {} };
     const previous = { ...last, runs: running ?? last.runs };
@@ -49,7 +49,7 @@ export class ReleaseReports {
     };
   }
 
-  #buildReport(template: PublishedTemplate, progress: Progress, previous: ReleaseReport): ReleaseReport {
+  #buildReport(template: PublishedTemplate, progress: RenderProgress, previous: ReleaseReport): ReleaseReport {
     const runs: Record<string, number> = {};
     const refuses: Record<string, Rejection> = {};
     for (const assignment of this.#findAssignments(template)) {

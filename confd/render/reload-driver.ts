@@ -8,13 +8,13 @@ import {
   hasPendingWork,
   INITIAL_STATE,
   type Policy,
+  type ReloadStep,
   type SetResult,
-  type Step,
   transition,
 } from '../reload/machine.ts';
 import { HarmfulReloadError } from '../reload/reload.ts';
 import type { Candidate } from '../reload/retries.ts';
-import type { ReloadOutcome, Service } from '../reload/service.ts';
+import type { ReloadedService, ReloadOutcome } from '../reload/service.ts';
 import { listStatuses } from '../reload/set-status.ts';
 import type { FileSet } from './file-set.ts';
 import type { ResourceSet, SetOffer } from './resource-set.ts';
@@ -42,7 +42,7 @@ export interface DrivenGroup {
 }
 
 export class ReloadDriver {
-  readonly #service: Service | undefined;
+  readonly #service: ReloadedService | undefined;
   readonly #group: DrivenGroup;
   readonly #policy: Policy;
   readonly #entries = new Map<string, Entry>();
@@ -58,7 +58,7 @@ export class ReloadDriver {
   #replacementPoll: AbortController | undefined;
   #idleWaiters: (() => void)[] = [];
 
-  constructor(service: Service | undefined, group: DrivenGroup, policy: Policy) {
+  constructor(service: ReloadedService | undefined, group: DrivenGroup, policy: Policy) {
     this.#service = service;
     this.#group = group;
     this.#policy = policy;
@@ -192,7 +192,7 @@ export class ReloadDriver {
     else this.#resultTimer ??= setTimeout(flush, RESULT_BATCH_MS);
   }
 
-  #runStep(step: Step): void {
+  #runStep(step: ReloadStep): void {
     const entries = [...step.sets].flatMap((set) => (this.#state.sets.has(set) ? this.#entries.get(set)! : []));
     const done = this.#perform(step, entries).then((event) => {
       this.#withdrawOutdated(entries);
@@ -202,7 +202,7 @@ export class ReloadDriver {
     if (step.kind !== 'reload') this.#track(entries, done);
   }
 
-  async #perform({ kind, rollback }: Step, entries: readonly Entry[]): Promise<GroupEvent> {
+  async #perform({ kind, rollback }: ReloadStep, entries: readonly Entry[]): Promise<GroupEvent> {
     switch (kind) {
       case 'write':
         this.#service?.noteWrite();

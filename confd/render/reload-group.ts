@@ -4,17 +4,17 @@
  */
 import { Backoff } from '../../lib/async/wait.ts';
 import type { ReloadAction } from '../reload/reload-action.ts';
-import { Service, type ServiceSettings } from '../reload/service.ts';
+import { ReloadedService, type ServiceSettings } from '../reload/service.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import type { KeyDiscovery } from './key-discovery.ts';
 import { ReloadDriver } from './reload-driver.ts';
-import { ResourceSet, type ResourceSettings } from './resource-set.ts';
-import type { KeyIndex } from './unit-types.ts';
+import { ResourceSet, type ResourceSetSettings } from './resource-set.ts';
+import type { KeyReaderIndex } from './unit-types.ts';
 
-export interface Timing {
+export interface ReloadTiming {
   /** A pass starts after `waitMinMs` without a change, but no later than `waitMaxMs` after the first change. */
   waitMinMs: number;
   waitMaxMs: number;
@@ -28,7 +28,7 @@ export interface Timing {
   unconfirmedReloadWaitMs: number;
 }
 
-export const DEFAULT_TIMING: Timing = {
+export const DEFAULT_TIMING: ReloadTiming = {
   waitMinMs: 20,
   waitMaxMs: 200,
   leadingEdge: true,
@@ -38,10 +38,10 @@ export const DEFAULT_TIMING: Timing = {
   unconfirmedReloadWaitMs: 2_000,
 };
 
-export interface GroupSettings extends ResourceSettings, ServiceSettings {
-  index: KeyIndex;
+export interface GroupSettings extends ResourceSetSettings, ServiceSettings {
+  index: KeyReaderIndex;
   discovery: KeyDiscovery;
-  timing: Timing;
+  timing: ReloadTiming;
   /** Called when the child process for these resources exits unexpectedly. */
   onCrash(members: ReadonlySet<ResourceSet>, exit: ChildExit): void;
 }
@@ -55,7 +55,7 @@ const CLOCK_OFFSET_MS_MAX = 1_000;
 export class ReloadGroup {
   readonly #settings: GroupSettings;
   /** Undefined if nothing is reloaded. */
-  readonly #service: Service | undefined;
+  readonly #service: ReloadedService | undefined;
   readonly #driver: ReloadDriver;
   readonly #members = new Set<ResourceSet>();
   readonly #dirtyMembers = new Set<ResourceSet>();
@@ -74,7 +74,7 @@ export class ReloadGroup {
     this.#settings = settings;
     this.#backoff = new Backoff(timing.retryMinMs, timing.retryMaxMs);
     if (action !== undefined && !noop && !syncOnly && !(isOneTime && action.kind === 'child')) {
-      this.#service = new Service(action, settings, {
+      this.#service = new ReloadedService(action, settings, {
         onCrash: (exit) => settings.onCrash(this.#driver.suspects, exit),
         onRecovery: () => {
           for (const member of this.#members) member.recordRecovery();

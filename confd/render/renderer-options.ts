@@ -11,7 +11,7 @@ import type { TemplateFlag } from '../resources/template-flag.ts';
 import type { ServiceOrigin } from '../services/service-catalog.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import type { RolloutStore } from './pacing.ts';
-import type { Timing } from './reload-group.ts';
+import type { ReloadTiming } from './reload-group.ts';
 
 export interface RendererOptions {
   /** Directory that contains `conf.d/` and `templates/`, if any. */
@@ -38,7 +38,7 @@ export interface RendererOptions {
   services?: ServiceOrigin | undefined;
   /** Coordinates rollouts for resources with `max_parallel`. If unset, they reload immediately. */
   rolloutStore?: RolloutStore | undefined;
-  timing?: Partial<Timing>;
+  timing?: Partial<ReloadTiming>;
   hooks?: RendererHooks;
   /** Called once `run` has attempted to render every resource. */
   onReady?: () => void;

@@ -15,7 +15,7 @@ import type { KeyOrigin, KeySource } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
 import { watchDirectories } from '../resources/conf-directory.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
-import type { CertificateStatus } from '../routes/https/site-certificates.ts';
+import type { SiteCertificateReport } from '../routes/https/site-certificates.ts';
 import { ServiceCatalog, type ServiceOrigin } from '../services/service-catalog.ts';
 import { toDependencyKey } from '../services/service-reader.ts';
 import { StagedFileCleaner } from '../targets/stale-stages.ts';
@@ -44,7 +44,7 @@ export interface ResourceStatus extends UnitStatus {
   nextRetryMs: number | undefined;
 }
 
-export interface RunOptions {
+interface RunOptions {
   /** `watch` watches the store; `poll` lists it once per interval. */
   mode: 'watch' | 'poll';
   /** Interval for comparing every target with the disk and, with `poll`, for listing the store. */
@@ -163,7 +163,7 @@ export class Renderer {
 
   async #awaitFirstRenders(signal: AbortSignal): Promise<void> {
     const isWaiting = ({ set }: GroupedResource) =>
-      !set.pacing?.isHolding && set.status().some(({ state }) => state === 'waiting');
+      !set.pacing?.isDeferring && set.status().some(({ state }) => state === 'waiting');
     // Later resources finish last, so searching from the end usually stops immediately.
     while (!signal.aborted && this.#resources.entries.findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
     if (!signal.aborted) this.#options.onReady?.();
@@ -206,7 +206,7 @@ export class Renderer {
     return this.#catalog;
   }
 
-  get certificates(): CertificateStatus | undefined {
+  get certificates(): SiteCertificateReport | undefined {
     return this.#catalog?.routes.https?.status;
   }
 

@@ -6,7 +6,7 @@ import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { Failure } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { LiveUpdater } from '../reload/live-updater.ts';
-import type { Offer } from '../reload/machine.ts';
+import type { FileSetOffer } from '../reload/machine.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
 import type { Candidate } from '../reload/retries.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
@@ -21,13 +21,13 @@ import type { RenderUnit } from './render-unit.ts';
 import { findRolloutConflict } from './rollout-conflict.ts';
 import type { TemplateRun } from './template-run.ts';
 import { TemplateTargets } from './template-targets.ts';
-import type { KeyIndex, UnitStatus } from './unit-types.ts';
+import type { KeyReaderIndex, UnitStatus } from './unit-types.ts';
 
-export interface ResourceSettings extends PacingSettings, FileSetSettings {
+export interface ResourceSetSettings extends PacingSettings, FileSetSettings {
   isOneTime: boolean;
 }
 
-export interface SetOffer extends Offer {
+export interface SetOffer extends FileSetOffer {
   readonly files: FileSet;
   readonly owner: ResourceSet;
 }
@@ -36,7 +36,7 @@ export class ResourceSet {
   readonly resource: Resource;
   /** Undefined unless the resource takes part in a rollout. */
   readonly pacing: Pacing | undefined;
-  readonly #settings: ResourceSettings;
+  readonly #settings: ResourceSetSettings;
   readonly #cache: TemplateCache;
   readonly #targets: readonly TemplateTargets[];
   /** Keyed by the set's only target, or by the resource if its files change together. */
@@ -55,7 +55,7 @@ export class ResourceSet {
     resource: Resource,
     templates: TemplateCache,
     accepted: AcceptedTemplates,
-    settings: ResourceSettings,
+    settings: ResourceSetSettings,
     host: PacingHost,
   ) {
     this.resource = resource;
@@ -243,7 +243,7 @@ export class ResourceSet {
   }
 
   /** Describes each template for `--publish`. `directory` contains the resource files. */
-  describe(directory: string, retryAtMs: number | undefined, index: KeyIndex): PublishedTemplate[] {
+  describe(directory: string, retryAtMs: number | undefined, index: KeyReaderIndex): PublishedTemplate[] {
     const { action, confirmation, probeCommand } = this.resource.reload;
     const isRestart = action?.kind === 'child' && action.signal === undefined;
     const isVerified = isRestart || (confirmation ?? probeCommand) !== undefined;
@@ -288,7 +288,7 @@ export class ResourceSet {
     for (const targets of this.#targets) await targets.checkOptions();
   }
 
-  render(tree: KeyTree, revision: number, index: KeyIndex): void {
+  render(tree: KeyTree, revision: number, index: KeyReaderIndex): void {
     // An offer needs the output of every file.
     if (this.pacing !== undefined) this.force();
     for (const targets of this.#targets) targets.render(tree, revision, index);
@@ -376,7 +376,7 @@ export class ResourceSet {
   }
 
   /** Removes all recorded reads from the index, so that key changes no longer affect the resource. */
-  leave(index: KeyIndex): void {
+  leave(index: KeyReaderIndex): void {
     for (const targets of this.#targets) targets.leave(index);
   }
 }

@@ -7,7 +7,7 @@ import type { ChildExit } from '../reload/supervised-child.ts';
 import { resolveResourceDir } from '../resources/conf-directory.ts';
 import type { ActiveResources, GroupedResource } from './active-resources.ts';
 import { withFileErrors } from './publication.ts';
-import { type Progress, ReleaseReports } from './release-reports.ts';
+import { ReleaseReports, type RenderProgress } from './release-reports.ts';
 import type { RendererOptions, StatusPublisher } from './renderer-options.ts';
 import type { ResourceDefinitions } from './resource-definitions.ts';
 import type { ResourceSet } from './resource-set.ts';
@@ -75,13 +75,13 @@ export class TemplateReporter {
     return withFileErrors(templates, this.#directory, this.#definitions.errors);
   }
 
-  #listTemplates(entries: readonly GroupedResource[]): [PublishedTemplate, Progress][] {
+  #listTemplates(entries: readonly GroupedResource[]): [PublishedTemplate, RenderProgress][] {
     return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
       const templates = set.describe(this.#directory, group.findRetryMs(set), this.#resources.index);
-      return templates.map((template): [PublishedTemplate, Progress] => {
+      return templates.map((template): [PublishedTemplate, RenderProgress] => {
         if (isSettled && (set.failed || set.rejection !== undefined)) return [template, 'failed'];
-        const isWaiting = template.state === 'waiting' || set.pacing?.isHolding || set.pacing?.isVerifying;
+        const isWaiting = template.state === 'waiting' || set.pacing?.isDeferring || set.pacing?.isVerifying;
         return [template, isSettled && !isWaiting ? 'done' : 'pending'];
       });
     });
@@ -91,5 +91,5 @@ export class TemplateReporter {
 /** Returns the releases that the service is running, if they differ from the last render's. */
 function findRunningReleases({ crash, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
   if (crash !== undefined) return {};
-  return pacing?.heldReleases;
+  return pacing?.deferredReleases;
 }

@@ -7,7 +7,7 @@ import { toErrorMessage } from '../../lib/log/log.ts';
 import type { FailureStage } from '../events.ts';
 import { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import type { Reads } from '../keys/reader.ts';
+import type { RenderReads } from '../keys/reader.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import type { FileContent } from '../targets/target-file.ts';
 import { NameCache } from '../templates/name-lookups.ts';
@@ -137,7 +137,7 @@ export class TemplateRun {
   }
 
   /** Everything that the last render read, even if it failed. */
-  get reads(): Reads | undefined {
+  get reads(): RenderReads | undefined {
     return this.#lastRender?.reads;
   }
 

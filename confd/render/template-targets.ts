@@ -7,7 +7,7 @@ import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import { Reader, type Reads } from '../keys/reader.ts';
+import { type RenderReads, TrackingReader } from '../keys/reader.ts';
 import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
 import { expandDest, listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import { type Refusals, toRefusedRoutes } from '../routes/refusals.ts';
@@ -22,7 +22,7 @@ import { withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
 import { RenderUnit } from './render-unit.ts';
 import { createFallbackError } from './template-run.ts';
-import type { KeyIndex, KeyReader, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
+import type { KeyReader, KeyReaderIndex, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
 
 function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error));
@@ -47,7 +47,7 @@ export class TemplateTargets implements KeyReader {
   /** Names in the list on disk; undefined until it is read. */
   #savedFileNames: ReadonlySet<string> | undefined;
   /** The reads made to expand `for_each`. */
-  #forEachReads: Reads | undefined;
+  #forEachReads: RenderReads | undefined;
   #isListingStale = false;
   #isExpanded = false;
   #warnedEmpty = false;
@@ -203,7 +203,7 @@ export class TemplateTargets implements KeyReader {
   }
 
   /** Removes all recorded reads from the index. */
-  leave(index: KeyIndex): void {
+  leave(index: KeyReaderIndex): void {
     index.delete(this);
     for (const unit of this.#units.values()) index.delete(unit);
   }
@@ -248,7 +248,7 @@ export class TemplateTargets implements KeyReader {
    * Renders all potentially changed targets from the same tree, using the latest template version. That version may be
    * broken; see {@link TemplateRun.isBroken}.
    */
-  render(tree: KeyTree, revision: number, index: KeyIndex): void {
+  render(tree: KeyTree, revision: number, index: KeyReaderIndex): void {
     const template = this.#template!;
     this.#warnIfEmpty(tree);
     if (this.resource.forEach !== undefined && !this.#expand(tree, revision, index)) return;
@@ -339,9 +339,9 @@ export class TemplateTargets implements KeyReader {
   }
 
   /** Adds and removes targets to match the names under the path. Returns false if that would exceed a limit. */
-  #expand(tree: KeyTree, revision: number, index: KeyIndex): boolean {
+  #expand(tree: KeyTree, revision: number, index: KeyReaderIndex): boolean {
     const { forEach = '', prefix } = this.resource;
-    const reader = new Reader(tree, prefix, listReadableScopes(this.resource)).withHeld(this.resource.holds);
+    const reader = new TrackingReader(tree, prefix, listReadableScopes(this.resource)).withHeld(this.resource.holds);
     const names = new Set(reader.list(forEach, false));
     index.set(this, reader.reads);
     this.#forEachReads = reader.reads;

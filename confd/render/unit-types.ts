@@ -15,7 +15,7 @@ export interface KeyReader {
   noteChange(key: string): void;
 }
 
-export type KeyIndex = DependencyIndex<KeyReader>;
+export type KeyReaderIndex = DependencyIndex<KeyReader>;
 
 export interface UnitSettings extends FileSettings {
   keyFile: SecretKeyFile | undefined;

@@ -23,7 +23,7 @@ import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';
 import { toSiteView } from './site-view.ts';
 
-export interface RouteOptions extends HttpsOptions {
+export interface RouteCatalogOptions extends HttpsOptions {
   readonly policy?: RoutePolicy;
   /** Holds the remembered routes and the validated certificates. */
   readonly stateDir?: string;
@@ -72,7 +72,7 @@ export class RouteCatalog {
   #status: 'unused' | 'requested' | 'loaded' = 'unused';
   #loading: Promise<void> | undefined;
 
-  constructor(source: InstanceSource, options: RouteOptions, log: Logger, { onChange, onProbe }: RouteListener) {
+  constructor(source: InstanceSource, options: RouteCatalogOptions, log: Logger, { onChange, onProbe }: RouteListener) {
     const { policy = DEFAULT_POLICY, stateDir, probePort, isPreview = false } = options;
     this.#source = source;
     this.#policy = policy;

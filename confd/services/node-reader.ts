@@ -11,7 +11,13 @@ import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { groupBy } from '../../model/grouping.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { computeAggregatedStatus } from '../../model/services/consul-view.ts';
-import type { CatalogEntry, CatalogSource, CheckView, NodeView, ServiceView } from '../templates/sources/catalog.ts';
+import type {
+  CatalogEntry,
+  CatalogSource,
+  NodeView,
+  ServiceView,
+  TemplateCheck,
+} from '../templates/sources/catalog.ts';
 import { DATACENTER_KEY, NODE_LIST_KEY, toNodeKey } from './node-catalog.ts';
 import { createPermissionError, type ServiceCatalog } from './service-catalog.ts';
 
@@ -160,7 +166,7 @@ class Entry implements CatalogEntry {
     return toNodeIdentityView(this.#reader.resolveNode(this.#instance, false));
   }
 
-  readChecks(): CheckView[] {
+  readChecks(): TemplateCheck[] {
     return toEntryCheckViews({ node: this.#reader.resolveNode(this.#instance, true), instance: this.#instance });
   }
 }

@@ -18,7 +18,7 @@ import type { CatalogInstance, TrackedInstance } from '../../model/holds/tracked
 import { declaresRoutes } from '../../model/routes/claims.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
-import { RouteCatalog, type RouteOptions } from '../routes/route-catalog.ts';
+import { RouteCatalog, type RouteCatalogOptions } from '../routes/route-catalog.ts';
 import { ChangeThrottler } from './change-pacer.ts';
 import { collectTags, compareById, getListIndex, type ListIndex } from './list-index.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
@@ -38,10 +38,10 @@ export interface ServiceOrigin {
   readonly hold?: HoldOptions | undefined;
   /** The node that `node` returns without an argument. Default: the hostname. */
   readonly nodeName?: string | undefined;
-  readonly routing?: RouteOptions | undefined;
+  readonly routing?: RouteCatalogOptions | undefined;
 }
 
-export interface CatalogListener {
+interface CatalogListener {
   /** Called immediately for each change. */
   onImmediateChange(name: string): void;
   /** Called when templates must be re-rendered. {@link ALL_SERVICES} represents the names and tags of all services. */

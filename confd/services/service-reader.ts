@@ -9,10 +9,10 @@ import { compareText, sortText } from '../../lib/text/go-path.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import type { Reader } from '../keys/reader.ts';
+import type { TrackingReader } from '../keys/reader.ts';
 import type { ServedRoutes } from '../routes/route-catalog.ts';
 import type { CertificateSet, RoutedSite, RouteSource } from '../templates/sources/routes.ts';
-import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../templates/sources/services.ts';
+import type { InstanceView, ServiceQuery, ServiceSource, ServiceSummary } from '../templates/sources/services.ts';
 import { collectTags } from './list-index.ts';
 import { NodeReader } from './node-reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
@@ -43,7 +43,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
   });
   readonly #listedServices = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
-  readonly #keys: Reader;
+  readonly #keys: TrackingReader;
   readonly #includeHeld: boolean;
   readonly #mayLoad: boolean;
   #isIncomplete = false;
@@ -51,7 +51,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
   #routes: ServedRoutes | undefined;
 
   /** `keys` records the dependencies. If `mayLoad` is false, the render sees only services that are already loaded. */
-  constructor(catalog: ServiceCatalog | undefined, keys: Reader, includeHeld: boolean, mayLoad = true) {
+  constructor(catalog: ServiceCatalog | undefined, keys: TrackingReader, includeHeld: boolean, mayLoad = true) {
     this.#catalog = catalog;
     this.#keys = keys;
     this.#includeHeld = includeHeld;
@@ -67,7 +67,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
   }
 
   /** Like Consul, matches names and tags case-insensitively, but only if there is no exact match. */
-  instances(query: ServiceQuery): ServiceInstance[] {
+  instances(query: ServiceQuery): InstanceView[] {
     const { name } = query;
     if (name.includes('/')) throw new GoCallError('a service name cannot contain "/"');
     const catalog = name === '' ? undefined : this.#open(name);
@@ -90,7 +90,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
       .sort((a, b) => compareText(a.id, b.id));
   }
 
-  #select(catalog: ServiceCatalog, { name, tags, attrs, states }: ServiceQuery, label: string): ServiceInstance[] {
+  #select(catalog: ServiceCatalog, { name, tags, attrs, states }: ServiceQuery, label: string): InstanceView[] {
     if (tags.length + attrs.length > 0) catalog.checkFilter(name);
     const tagTests = tags.map((tag) => {
       const hasTag = (instance: Instance): boolean => instance.tags.includes(tag);

@@ -6,9 +6,9 @@ import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import { computeConsulStatus } from '../../model/services/consul-view.ts';
 import { formatEndpoint, type Instance, parseWeightAttribute } from '../../model/services/instance.ts';
 import type { CatalogEntry } from '../templates/sources/catalog.ts';
-import type { ServiceInstance } from '../templates/sources/services.ts';
+import type { InstanceView } from '../templates/sources/services.ts';
 
-export class TemplateInstance implements ServiceInstance {
+export class TemplateInstance implements InstanceView {
   readonly entry: CatalogEntry;
   readonly detailsError: GoCallError | undefined;
   readonly #instance: CatalogInstance;
@@ -76,7 +76,7 @@ export class TemplateInstance implements ServiceInstance {
     return this.#instance.held ?? false;
   }
 
-  get consul(): ServiceInstance['consul'] {
+  get consul(): InstanceView['consul'] {
     return this.#instance.consul;
   }
 }

@@ -94,7 +94,7 @@ export interface StagedFile {
   readonly unproven: boolean;
 }
 
-export interface Markers {
+interface Markers {
   readonly isPending: boolean;
   readonly isUnchecked: boolean;
   readonly hasPrevious: boolean;

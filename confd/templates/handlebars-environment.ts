@@ -1,6 +1,6 @@
 /** The Handlebars environment, whose helpers check their argument counts and charge their work to the render budget. */
 import Handlebars from 'handlebars';
-import { Output } from '../../lib/go-template/output.ts';
+import { TextCollector } from '../../lib/go-template/output.ts';
 import { printf } from './format-helpers.ts';
 import { getRenderBudget } from './render-budget.ts';
 import { renderHelpers, requireActiveRender, storeHelpers } from './render-helpers.ts';
@@ -64,7 +64,7 @@ function renderBlock(context: unknown, result: unknown, options: Options): strin
   if (typeof result === 'boolean') return result ? options.fn(context) : options.inverse(context);
   if (!Array.isArray(result)) return options.fn(result);
   if (result.length === 0) return options.inverse(context);
-  const output = new Output();
+  const output = new TextCollector();
   // The iterations share a frame, as they do in the built-in `each`.
   const data = Handlebars.createFrame(options.data as object) as Record<string, unknown>;
   result.forEach((item: unknown, index) => {

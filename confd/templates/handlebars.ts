@@ -1,14 +1,14 @@
 /**
  * Handlebars templates with confd's functions. There is no HTML escaping, missing names are errors, inherited
  * properties are not accessible, and values are never parsed as templates. A render is synchronous and reads keys only
- * through its {@link Reader}.
+ * through its {@link TrackingReader}.
  */
 import Handlebars from 'handlebars';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { TemplateOutline } from '../../lib/go-template/outline.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import { BadPatternError } from '../../lib/text/glob.ts';
-import { ReadError, type Reader } from '../keys/reader.ts';
+import { ReadError, type TrackingReader } from '../keys/reader.ts';
 import { preserveBackslashes } from './engine-choice.ts';
 import { environment, knownHelpers } from './handlebars-environment.ts';
 import { checkNestingDepth } from './handlebars-nesting.ts';
@@ -110,7 +110,7 @@ export class Template {
   }
 
   /** Returns the output. Throws {@link TemplateError} for a missing key or name, or an invalid function call. */
-  render(keys: Reader, inputs: RenderInputs): string {
+  render(keys: TrackingReader, inputs: RenderInputs): string {
     const context = inputs.item === undefined ? createBareRecord([]) : toPairRecord(inputs.item);
     const options = { ...RUNTIME_OPTIONS, partials: this.#partials };
     try {

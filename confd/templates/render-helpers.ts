@@ -1,13 +1,13 @@
 /** The Handlebars helpers that depend on the current render: its keys, variables, time and DNS names. */
 import { sortText } from '../../lib/text/go-path.ts';
-import { type KeyPair, ReadError, type Reader } from '../keys/reader.ts';
+import { ReadError, type TemplatePair, type TrackingReader } from '../keys/reader.ts';
 import { formatTime } from './format-helpers.ts';
 import { getRenderBudget } from './render-budget.ts';
 import type { RenderInputs } from './render-inputs.ts';
 import { createBareRecord, expectString, HelperError, type HelperFunction } from './text-helpers.ts';
 
 interface RenderState extends RenderInputs {
-  readonly keys: Reader;
+  readonly keys: TrackingReader;
   /** Values that `set` stores for `var`. */
   readonly variables: Map<string, unknown>;
   /** Length of the output so far. */
@@ -18,7 +18,7 @@ interface RenderState extends RenderInputs {
 let activeRender: RenderState | undefined;
 
 /** Makes `keys` and `inputs` available to the helpers while `run` executes. */
-export function withActiveRender<T>(keys: Reader, inputs: RenderInputs, run: () => T): T {
+export function withActiveRender<T>(keys: TrackingReader, inputs: RenderInputs, run: () => T): T {
   activeRender = { ...inputs, keys, variables: new Map(), outputLength: 0 };
   try {
     return run();
@@ -33,7 +33,7 @@ export function requireActiveRender(name: string): RenderState {
 }
 
 /** Reads keys and charges the cost to the render budget. */
-function readKeys<T>(name: string, run: (keys: Reader) => T): T {
+function readKeys<T>(name: string, run: (keys: TrackingReader) => T): T {
   const { keys } = requireActiveRender(name);
   const before = keys.visitedCount;
   const result = run(keys);
@@ -43,7 +43,7 @@ function readKeys<T>(name: string, run: (keys: Reader) => T): T {
   return result;
 }
 
-export function toPairRecord({ key, value }: KeyPair): object {
+export function toPairRecord({ key, value }: TemplatePair): object {
   return Object.assign(createBareRecord([]), { key, value });
 }
 

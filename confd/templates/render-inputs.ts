@@ -1,4 +1,4 @@
-import type { KeyPair } from '../keys/reader.ts';
+import type { TemplatePair } from '../keys/reader.ts';
 import type { NameLookups } from './go/render-context.ts';
 import type { TemplateData } from './go/template-data.ts';
 import type { RouteSource } from './sources/routes.ts';
@@ -11,7 +11,7 @@ export interface RenderInputs {
   readonly routes?: RouteSource | undefined;
   readonly now: Date;
   /** With `for_each`, this file's key-value pair, which is the template's initial context. */
-  readonly item?: KeyPair | undefined;
+  readonly item?: TemplatePair | undefined;
   /** For a resource with `proxy`, the initial context of a Go template. */
   readonly proxy?: TemplateData | undefined;
 }

@@ -3,8 +3,8 @@ import { GoCallError } from '../../lib/go-template/errors.ts';
 import { getRenderBudget } from './render-budget.ts';
 import {
   hasPort,
+  type InstanceView,
   type ServiceFilter,
-  type ServiceInstance,
   type ServiceSource,
   toTaggedQuery,
 } from './sources/services.ts';
@@ -35,7 +35,7 @@ export function listInstances(source: ServiceSource | undefined, name: unknown, 
   return all.filter(hasPort).map(toRecord);
 }
 
-function toRecord(instance: ServiceInstance): object {
+function toRecord(instance: InstanceView): object {
   const { consul, detailsError } = instance;
   // Copying the fields in a loop takes ten times as long.
   const record = createEmptyRecord();

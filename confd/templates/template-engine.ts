@@ -6,7 +6,7 @@
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import type { TemplateOutline } from '../../lib/go-template/outline.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
-import type { Reader } from '../keys/reader.ts';
+import type { TrackingReader } from '../keys/reader.ts';
 import {
   chooseEngine,
   describeEngineDifference,
@@ -25,7 +25,7 @@ export interface CompiledTemplate {
   /** Covers partials and included files too. Computed on the first call, because few templates need it. */
   outline(): TemplateOutline;
   /** Returns the content of the target. Throws {@link TemplateError}. */
-  render(keys: Reader, moment: RenderInputs): Buffer;
+  render(keys: TrackingReader, moment: RenderInputs): Buffer;
 }
 
 const LANGUAGE_LABELS = { go: 'a Go template', handlebars: 'Handlebars' } as const;

@@ -1,6 +1,6 @@
 /** Reads the counters that HAProxy keeps anyway, so the cost does not depend on the number of requests. */
 import type { Attempts } from '../../model/traffic/route-watch.ts';
-import { Session } from '../reload/haproxy/session.ts';
+import { HaproxySession } from '../reload/haproxy/session.ts';
 import { type BackendCounts, type RequestCounter, STATUS_CLASSES, type StatusCounts } from './counts.ts';
 
 /** All backends and servers. */
@@ -25,7 +25,7 @@ export class HaproxyCounter implements RequestCounter {
   }
 
   async read(): Promise<Map<string, BackendCounts>> {
-    const session = new Session(this.#socket, RESPONSE_CHARS_MAX);
+    const session = new HaproxySession(this.#socket, RESPONSE_CHARS_MAX);
     try {
       await session.open();
       const [info = '', stat = ''] = await session.run(['show info', SHOW_STAT]);

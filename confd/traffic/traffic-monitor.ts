@@ -37,11 +37,11 @@ export interface TrafficSource {
   readonly catalog: TrafficCatalog | undefined;
 }
 
-export type ServiceFinding = Omit<Finding, 'node'> & { readonly service: string };
+export type LocalFinding = Omit<Finding, 'node'> & { readonly service: string };
 
 export interface TrafficListener {
   /** Called when a finding begins or ends. */
-  updateFindings(findings: readonly ServiceFinding[]): void;
+  updateFindings(findings: readonly LocalFinding[]): void;
   /** Called when the services change whose requests are counted. */
   updateCounted(services: ReadonlySet<string>): void;
 }
@@ -75,7 +75,7 @@ export class TrafficMonitor {
   readonly #task = new ScheduledTask(() => this.#tick(), { unref: true });
   /** By path. */
   #proxies: ReadonlyMap<string, ProxyState> = new Map();
-  #findings: readonly ServiceFinding[] = [];
+  #findings: readonly LocalFinding[] = [];
   #counted: ReadonlySet<string> = new Set();
   #delayMs = TICK_MS;
 
@@ -91,7 +91,7 @@ export class TrafficMonitor {
     return [...this.#proxies.values()].flatMap(({ routes }) => [...routes.values()]);
   }
 
-  get findings(): readonly ServiceFinding[] {
+  get findings(): readonly LocalFinding[] {
     return this.#findings;
   }
 

@@ -13,7 +13,7 @@ import type { RouteTable } from '../../model/routes/table.ts';
 import { TRAFFIC_PREFIX } from '../../model/traffic/prefix.ts';
 import { formatFindingPrefix, formatTrafficKey, type ServiceRoutes } from '../../model/traffic/records.ts';
 import { buildVerdicts } from './route-verdicts.ts';
-import type { ServiceFinding, TrafficListener } from './traffic-monitor.ts';
+import type { LocalFinding, TrafficListener } from './traffic-monitor.ts';
 
 export const FINDINGS_MAX = 1_000;
 const LEASE_SECONDS = 30;
@@ -63,7 +63,7 @@ class RecordSet extends ManagedKeys {
   }
 }
 
-export interface Reporter {
+interface Reporter {
   readonly node: string;
   /** Distinguishes the renderers of a node. */
   readonly identity: string;
@@ -104,7 +104,7 @@ export class TrafficReports implements TrafficListener {
     this.#updater.runIn(this.#serviceCount * DELAY_MS_PER_SERVICE);
   }
 
-  updateFindings(findings: readonly ServiceFinding[]): void {
+  updateFindings(findings: readonly LocalFinding[]): void {
     const { node, identity } = this.#reporter;
     this.#findings.update(
       findings.slice(0, FINDINGS_MAX).map(({ service, ...finding }) => {

@@ -2,16 +2,16 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { escapeInvisible } from '../store/bytes.ts';
 import { pluralize, t } from '../text/text.ts';
-import { computeDiff, type Difference, type Line } from './diff.ts';
+import { computeDiff, type Line, type LineDiff } from './diff.ts';
 import './diff-view.css';
 
 const SIGNS = { add: '+', del: '−', same: '', gap: '' } as const;
 
-export function useDiff(before: string, after: string): Difference | undefined {
+export function useDiff(before: string, after: string): LineDiff | undefined {
   return useMemo(() => computeDiff(before, after), [before, after]);
 }
 
-export function DiffView({ change, label }: { change: Difference | undefined; label: string }): JSX.Element {
+export function DiffView({ change, label }: { change: LineDiff | undefined; label: string }): JSX.Element {
   if (change === undefined) return <p class="empty">{t('The values are too different to compare line by line.')}</p>;
   if (change.lines.length === 0) return <p class="empty">{t('No differences.')}</p>;
   return (
@@ -40,7 +40,7 @@ export function DiffLine({ line }: { line: Line }): JSX.Element {
   );
 }
 
-export function formatDiffStats({ added, removed }: Difference): string {
+export function formatDiffStats({ added, removed }: LineDiff): string {
   if (added === removed) return pluralize(added, '{n} line changed', '{n} lines changed');
   return t('{added} added, {removed} removed', { added, removed });
 }

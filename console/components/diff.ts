@@ -13,7 +13,7 @@ export interface Line {
   readonly parts: readonly LineSegment[];
 }
 
-export interface Difference {
+export interface LineDiff {
   readonly lines: readonly Line[];
   readonly added: number;
   readonly removed: number;
@@ -25,7 +25,7 @@ const CONTEXT_LINES = 3;
 const DIFF_OPTIONS = { timeout: 300 };
 
 /** Returns undefined if the comparison takes too long. */
-export function computeDiff(before: string, after: string): Difference | undefined {
+export function computeDiff(before: string, after: string): LineDiff | undefined {
   if (before === after) return { lines: [], added: 0, removed: 0 };
   // Most changes are small, and diffing a long text on every keystroke would cause input lag.
   const { start, end } = findChangedRange(before, after);

@@ -6,16 +6,16 @@ import { jsonLanguage } from '@codemirror/lang-json';
 import { yamlLanguage } from '@codemirror/lang-yaml';
 import type { SyntaxNode } from '@lezer/common';
 import { parseToml, TomlDate } from '../../lib/formats/toml.ts';
-import type { Format } from './format.ts';
+import type { ValueFormat } from './format.ts';
 
 /** Keyed by space-separated path, such as `paths /refund`. */
-export type Settings = ReadonlyMap<string, string>;
+type Settings = ReadonlyMap<string, string>;
 
 /** Longer texts are compared line by line. */
 const TEXT_LENGTH_MAX = 200_000;
 const DEPTH_MAX = 100;
 
-const PARSERS: Partial<Record<Format, (text: string) => Map<string, string>>> = {
+const PARSERS: Partial<Record<ValueFormat, (text: string) => Map<string, string>>> = {
   json: (text) => fromTree(text, jsonLanguage.parser.parse(text).topNode),
   yaml: (text) => fromTree(text, yamlLanguage.parser.parse(text).topNode),
   toml: fromToml,
@@ -23,7 +23,7 @@ const PARSERS: Partial<Record<Format, (text: string) => Map<string, string>>> = 
 };
 
 /** Returns undefined if the text is not a valid document in this format. */
-export function parseSettings(text: string, format: Format): Settings | undefined {
+export function parseSettings(text: string, format: ValueFormat): Settings | undefined {
   const read = text.length > TEXT_LENGTH_MAX ? undefined : PARSERS[format];
   try {
     const found = read?.(text);

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
-import { StoreError } from '../store/session.ts';
+import { ResponseError } from '../store/session.ts';
 import { t } from '../text/text.ts';
 
 /** Shows what failed, along with the store's error message and hint. */
 export function ErrorMessage({ what: title, error }: { what: string; error: unknown }): JSX.Element {
-  const hint = error instanceof StoreError ? error.hint : undefined;
+  const hint = error instanceof ResponseError ? error.hint : undefined;
   // `fetch` throws a TypeError if the server does not respond.
   const unreachable = error instanceof TypeError;
   return (

@@ -2,9 +2,9 @@
 import { type Bytes, CONTROL_CHARACTERS, fromText, toHexByte, toText } from '../store/bytes.ts';
 
 export const FORMATS = ['text', 'json', 'yaml', 'toml', 'properties', 'xml', 'nginx', 'hex'] as const;
-export type Format = (typeof FORMATS)[number];
+export type ValueFormat = (typeof FORMATS)[number];
 
-export const FORMAT_NAMES: Readonly<Record<Format, string>> = {
+export const FORMAT_NAMES: Readonly<Record<ValueFormat, string>> = {
   text: 'Text',
   json: 'JSON',
   yaml: 'YAML',
@@ -15,7 +15,7 @@ export const FORMAT_NAMES: Readonly<Record<Format, string>> = {
   hex: 'Hexadecimal',
 };
 
-const FORMATS_BY_EXTENSION: Readonly<Record<string, Format>> = {
+const FORMATS_BY_EXTENSION: Readonly<Record<string, ValueFormat>> = {
   json: 'json',
   yaml: 'yaml',
   yml: 'yaml',
@@ -31,7 +31,7 @@ const FORMATS_BY_EXTENSION: Readonly<Record<string, Format>> = {
 const LINE_BYTES = 16;
 
 /** Guesses the format from the key name, then from the value, then from the previous value (`before`). */
-export function detectFormat(key: Bytes, value: Bytes, before: Bytes = ''): Format {
+export function detectFormat(key: Bytes, value: Bytes, before: Bytes = ''): ValueFormat {
   const text = toText(value);
   if (text === undefined || CONTROL_CHARACTERS.test(text)) return 'hex';
   const byExtension = FORMATS_BY_EXTENSION[key.slice(key.lastIndexOf('.') + 1).toLowerCase()];
@@ -53,12 +53,12 @@ export function findJsonError(text: string): string | undefined {
 }
 
 /** Returns a format in which all `values` can be compared: `format`, or hex if any value is not text. */
-export function findCommonFormat(format: Format, ...values: readonly Bytes[]): Format {
+export function findCommonFormat(format: ValueFormat, ...values: readonly Bytes[]): ValueFormat {
   return values.every((value) => toText(value) !== undefined) ? format : 'hex';
 }
 
 /** Every format except hex requires valid UTF-8; see {@link findCommonFormat}. */
-export function toEditorText(value: Bytes, format: Format): string {
+export function toEditorText(value: Bytes, format: ValueFormat): string {
   if (format !== 'hex') {
     const text = toText(value);
     if (text === undefined) throw new Error('a value that is not valid UTF-8 cannot be edited as text');
@@ -71,7 +71,7 @@ export function toEditorText(value: Bytes, format: Format): string {
 }
 
 /** Returns undefined if the text is not hexadecimal. */
-export function fromEditorText(text: string, format: Format): Bytes | undefined {
+export function fromEditorText(text: string, format: ValueFormat): Bytes | undefined {
   if (format !== 'hex') return fromText(text);
   const digits = text.replace(/\s+/g, '');
   if (digits.length % 2 !== 0 || /[^0-9a-f]/i.test(digits)) return undefined;

@@ -2,21 +2,21 @@
 import { type Extension, RangeSet, StateEffect, StateField, type Text } from '@codemirror/state';
 import { EditorView, GutterMarker, gutter, gutterLineClass } from '@codemirror/view';
 
-export interface Note {
+export interface LineNote {
   /** If empty, the line is marked but has no label. */
   readonly text: string;
   /** `new`: written by the latest change. `mine`: not saved yet. */
   readonly kind: 'new' | 'mine' | 'old';
 }
 
-export type Notes = readonly (Note | undefined)[];
+export type Notes = readonly (LineNote | undefined)[];
 
 export const setNotes = StateEffect.define<Notes>();
 
 class NoteMarker extends GutterMarker {
-  readonly note: Note;
+  readonly note: LineNote;
 
-  constructor(note: Note) {
+  constructor(note: LineNote) {
     super();
     this.note = note;
   }

@@ -8,7 +8,7 @@ import './record-table.css';
 
 const ROWS_PER_BATCH = 100;
 
-export type Column<T> = readonly [title: string, cell: (record: T) => ComponentChildren];
+type Column<T> = readonly [title: string, cell: (record: T) => ComponentChildren];
 
 export interface RecordTableProps<T> {
   readonly title: string;

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import './trail.css';
 
-export interface Step {
+export interface TrailStep {
   readonly title: string;
   /** Where and when. */
   readonly detail: string;
@@ -10,7 +10,7 @@ export interface Step {
   readonly state?: 'go' | 'bad';
 }
 
-export function Trail({ steps }: { steps: readonly Step[] }): JSX.Element {
+export function Trail({ steps }: { steps: readonly TrailStep[] }): JSX.Element {
   return (
     <ol class="trail">
       {steps.map(({ title, detail, state }) => (

@@ -5,20 +5,20 @@ import { fromText, toLossyText } from '../store/bytes.ts';
 import { formatTimeSpan } from '../text/quantities.ts';
 import { t } from '../text/text.ts';
 import { readChangesBetween } from './change-details.ts';
-import { type Change, userChanges } from './changes.ts';
+import { type RecordedChange, userChanges } from './changes.ts';
 import { lookupDifference } from './differences.ts';
 import { isSoleCause } from './effects.ts';
 import { files, type RenderedFile } from './files.ts';
 import { keysRead } from './keys-read.ts';
 import { readHealthyInstancesAt } from './past-instances.ts';
 import { buildPhrase, type Phrase } from './phrase.ts';
-import { formatAuthorName, type Problem } from './problems.ts';
+import { type FleetProblem, formatAuthorName } from './problems.ts';
 import { failures } from './records.ts';
 import { findFailedRender } from './renders.ts';
-import { roots, type Service, services } from './services.ts';
+import { type FleetService, roots, services } from './services.ts';
 
-export interface Cause {
-  readonly change: Change;
+export interface SuspectedChange {
+  readonly change: RecordedChange;
   /** A clause appended to the problem's sentence. */
   readonly clause: Phrase;
   /** Whether the key is unchanged since this change. */
@@ -28,14 +28,14 @@ export interface Cause {
 /** A service that stays healthy this long after a change did not fail because of it. */
 const FAILURE_DELAY_MS_MAX = 15 * 60_000;
 
-export function findCause(problem: Problem): Cause | undefined {
+export function findCause(problem: FleetProblem): SuspectedChange | undefined {
   const found = findChange(problem);
   if (found === undefined || found.byProgram) return undefined;
   const newest = userChanges.value.find(({ key }) => key === found.key);
   return { change: found, clause: describeCause(found, problem), canUndo: newest?.revision === found.revision };
 }
 
-function findChange({ kind, subject, link, since }: Problem): Change | undefined {
+function findChange({ kind, subject, link, since }: FleetProblem): RecordedChange | undefined {
   if (since === undefined) return undefined;
   if (kind === 'service') return findServiceCause(subject);
   const file = kind === 'file' ? files.value.find(({ id }) => id === link[1]) : undefined;
@@ -50,7 +50,7 @@ function findChange({ kind, subject, link, since }: Problem): Change | undefined
 /**
  * Finds the service whose unhealthy instances are the only change to the file's keys since its last successful render.
  */
-export function findFailedService(file: RenderedFile): Service | undefined {
+export function findFailedService(file: RenderedFile): FleetService | undefined {
   const inputs = findFailedRender(file)?.inputs;
   if (inputs === undefined) return undefined;
   return services.value.find(({ name, instances }) => {
@@ -60,10 +60,10 @@ export function findFailedService(file: RenderedFile): Service | undefined {
   });
 }
 
-const lookup = createLookup<Change | undefined>();
+const lookup = createLookup<RecordedChange | undefined>();
 
 /** An instance that stays healthy with the same keys disproves the cause, so the whole service must be down. */
-function findServiceCause(name: string): Change | undefined {
+function findServiceCause(name: string): RecordedChange | undefined {
   const keys = keysRead.value.get(name);
   const instances = keys && services.value.find((service) => service.name === name)?.instances;
   if (keys === undefined || instances === undefined || instances.some(({ state }) => state === 'up')) return undefined;
@@ -83,7 +83,7 @@ async function readServiceCause(
   keys: readonly string[],
   failedRevision: number,
   since: number,
-): Promise<Change | undefined> {
+): Promise<RecordedChange | undefined> {
   const pages = await Promise.all(
     keys.map((key) => readChangesBetween(fromText(key), 0, failedRevision, !key.endsWith('/'))),
   );
@@ -100,7 +100,7 @@ async function readServiceCause(
   return recent.every(({ revision }) => revision === last.revision || revision < healthyRevision) ? last : undefined;
 }
 
-function describeCause(change: Change, { kind, subject, since }: Problem): Phrase {
+function describeCause(change: RecordedChange, { kind, subject, since }: FleetProblem): Phrase {
   if (kind !== 'service') return [];
   const path = toLossyText(change.key).split('/');
   const values = {

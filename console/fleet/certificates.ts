@@ -10,7 +10,7 @@ import { escapeInvisible } from '../store/bytes.ts';
 import { pluralize, t } from '../text/text.ts';
 import { files, filesMirror, getFileName, type RenderedFile } from './files.ts';
 import { buildPhrase, toPlainText } from './phrase.ts';
-import { type Problem, withPeriod } from './problems.ts';
+import { type FleetProblem, withPeriod } from './problems.ts';
 import { nodes } from './services.ts';
 
 function buildStatuses(from: readonly RenderedFile[], hasAllFiles: boolean): CertificateStatus[] {
@@ -28,7 +28,7 @@ export const listFileCertificates = (file: RenderedFile): CertificateStatus[] =>
 type Finding = CertificateDetail & Pick<CertificateStatus, 'group' | 'name'>;
 
 /** At most one for each file, because one cause often affects many hosts. */
-export const certificateProblems = computed((): Problem[] => {
+export const certificateProblems = computed((): FleetProblem[] => {
   const findings = PROBLEM_STATES.flatMap((state) =>
     certificates.value.flatMap(({ group, name, details }) =>
       details.filter((detail) => detail.state === state).map((detail) => ({ ...detail, group, name })),
@@ -37,7 +37,7 @@ export const certificateProblems = computed((): Problem[] => {
   return files.value.flatMap((file) => findProblem(file, findings) ?? []);
 });
 
-function findProblem(file: RenderedFile, findings: readonly Finding[]): Problem | undefined {
+function findProblem(file: RenderedFile, findings: readonly Finding[]): FleetProblem | undefined {
   const routing = file.report?.routing;
   if (routing === undefined) return undefined;
   const { host, path, id } = file;

@@ -3,7 +3,7 @@
 import { isReportKey } from '../../model/records/system-keys.ts';
 import type { Bytes } from '../store/bytes.ts';
 import { type Pair, readKey } from '../store/keys.ts';
-import { type Change, PAGE_SIZE, readChanges } from './changes.ts';
+import { PAGE_SIZE, type RecordedChange, readChanges } from './changes.ts';
 
 /**
  * Returns all changes from revision `first` to `last`, excluding reports, or undefined if there are too many to read.
@@ -13,7 +13,7 @@ export async function readChangesBetween(
   first: number,
   last: number,
   isKey = false,
-): Promise<Change[] | undefined> {
+): Promise<RecordedChange[] | undefined> {
   // The cursor is the position of a change, and the page begins just before it.
   const { changes: found, next } = await readChanges(
     prefix,
@@ -29,7 +29,7 @@ export async function readChangePairs({
   revision: at,
   created,
   type,
-}: Change): Promise<readonly (Pair | undefined)[]> {
+}: RecordedChange): Promise<readonly (Pair | undefined)[]> {
   const [before, after] = await Promise.all([
     created ? undefined : readKey(key, at - 1),
     type === 'delete' ? undefined : readKey(key, at),
@@ -37,6 +37,6 @@ export async function readChangePairs({
   return [before?.pair, after?.pair];
 }
 
-export async function readChangeValues(change: Change): Promise<readonly (Bytes | undefined)[]> {
+export async function readChangeValues(change: RecordedChange): Promise<readonly (Bytes | undefined)[]> {
   return (await readChangePairs(change)).map((pair) => pair?.value);
 }

@@ -12,7 +12,7 @@ import { listReadablePrefixes } from '../store/permissions.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { rpc } from '../store/session.ts';
 
-export interface Change {
+export interface RecordedChange {
   readonly type: 'put' | 'delete';
   readonly key: Bytes;
   readonly revision: number;
@@ -59,7 +59,7 @@ const AUTHOR_BATCH_MAX = 1000;
 /** Minimum interval between author lookups. */
 const AUTHOR_LOOKUP_INTERVAL_MS = 1000;
 
-const allChanges = signal<readonly Change[]>([]);
+const allChanges = signal<readonly RecordedChange[]>([]);
 export const changesState = signal<'reading' | 'ready' | 'failed'>('reading');
 /** Newest first. */
 export const changes = computed(() => allChanges.value.filter(({ key }) => !isReportKey(key)).slice(0, RETAINED_MAX));
@@ -73,7 +73,13 @@ export const isRelease = (key: Bytes): boolean => key.startsWith(RELEASES_PREFIX
 const isBookkeeping = (key: Bytes, isNew: boolean): boolean =>
   key.startsWith(CONFIGURATIONS_PREFIX) || (isRelease(key) && !isNew);
 
-function parseChange({ type, key: name64, revision: at, create_revision: created, author = {} }: WireChange): Change {
+function parseChange({
+  type,
+  key: name64,
+  revision: at,
+  create_revision: created,
+  author = {},
+}: WireChange): RecordedChange {
   const { name = '', kind = 'UNKNOWN', reason = '', automated = false, time_ms: ms = '0' } = author;
   const key = atob(name64);
   const isNew = created === at;
@@ -92,7 +98,7 @@ function parseChange({ type, key: name64, revision: at, create_revision: created
   };
 }
 
-export interface ChangesQuery {
+interface ChangesQuery {
   readonly limit: number;
   /** The first revision. */
   readonly from?: number;
@@ -104,7 +110,7 @@ export async function readChanges(
   prefix: Bytes,
   { limit, from = 0, cursor = '' }: ChangesQuery,
   isKey = false,
-): Promise<{ readonly changes: readonly Change[]; readonly next: string }> {
+): Promise<{ readonly changes: readonly RecordedChange[]; readonly next: string }> {
   const response = await rpc<{ changes?: readonly WireChange[]; next?: string }>('history/changes', {
     key: btoa(prefix === '' ? '\0' : prefix),
     range_end: isKey ? '' : btoa(prefixEnd(prefix)),
@@ -116,7 +122,7 @@ export async function readChanges(
 }
 
 async function loadHistory(prefix: Bytes): Promise<void> {
-  const found: Change[] = [];
+  const found: RecordedChange[] = [];
   let userCount = 0;
   let cursor = '';
   for (let page = 0; page < PAGES_MAX && userCount < RETAINED_MAX; page++) {
@@ -130,7 +136,7 @@ async function loadHistory(prefix: Bytes): Promise<void> {
 }
 
 /** Merges changes into the list, ignoring duplicates. */
-export function addChanges(found: readonly Change[]): void {
+export function addChanges(found: readonly RecordedChange[]): void {
   const known = new Map([...allChanges.peek(), ...found].map((each) => [`${each.revision} ${each.key}`, each]));
   const sorted = [...known.values()].sort((a, b) => b.revision - a.revision);
   let userCount = 0;

@@ -5,13 +5,13 @@ import { SUBSCRIBERS_PREFIX } from '../../model/releases/prefixes.ts';
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
-import type { Mirror } from '../store/mirror.ts';
+import type { PairMirror } from '../store/mirror.ts';
 import { formatList, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
 import { failures, markers, nodeRecords, subscribers } from './records.ts';
 import { isFleetLoading, mirror, roots } from './services.ts';
 
-const sources = computed((): readonly (readonly [Mirror, readonly string[]])[] => [
+const sources = computed((): readonly (readonly [PairMirror, readonly string[]])[] => [
   [mirror, roots.value],
   [nodeRecords, [NODES_PREFIX]],
   [markers, [MARKERS_PREFIX]],

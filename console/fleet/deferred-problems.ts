@@ -11,7 +11,7 @@ import { certificateProblems } from './certificates.ts';
 import { areDeferredProblemsLoaded, deferredWarning, findingsWarning } from './coverage.ts';
 import { explainUnknownEnrollments, findEnrollmentProblems } from './enrollment.ts';
 import { buildPhrase, toPlainText } from './phrase.ts';
-import { deferredProblems, type Problem, withPeriod } from './problems.ts';
+import { deferredProblems, type FleetProblem, withPeriod } from './problems.ts';
 import { explainStops } from './rollout-text.ts';
 import { areRolloutsKnown, rollouts, watchRollouts } from './rollouts.ts';
 import { nodes } from './services.ts';
@@ -41,7 +41,7 @@ export function watchDeferredProblems(): () => void {
   };
 }
 
-function findRolloutProblems(group: GroupProgress): Problem[] {
+function findRolloutProblems(group: GroupProgress): FleetProblem[] {
   // The tracks of one group can stop for the same reason.
   const stops = new Map(explainStops(group).map((stop) => [stop.kind, stop]));
   return [...stops.values()].map(({ kind, headline, details }) => ({
@@ -56,7 +56,7 @@ function findRolloutProblems(group: GroupProgress): Problem[] {
   }));
 }
 
-function findAgentProblems(node: NodeStatus): Problem[] {
+function findAgentProblems(node: NodeStatus): FleetProblem[] {
   const { name } = node;
   return findTeamProblems(node, (prefix) => mayRead(fromText(prefix))).map(({ subject, reason }) => {
     const sentence = buildPhrase(t('*The agent on {name} has a problem* with {subject}'), {

@@ -1,11 +1,11 @@
 /** Summarizes how a change affected its value: `port 8033 8034`, or the number of changed lines. */
 import type { JSX } from 'preact';
 import { pluralize, t } from '../text/text.ts';
-import type { Change } from './changes.ts';
+import type { RecordedChange } from './changes.ts';
 import { lookupDifference } from './differences.ts';
 
 /** Renders nothing until the values have been read. */
-export function DifferenceSummary({ change }: { change: Change }): JSX.Element | null {
+export function DifferenceSummary({ change }: { change: RecordedChange }): JSX.Element | null {
   const found = lookupDifference(change);
   if (found === undefined) return null;
   switch (found.kind) {

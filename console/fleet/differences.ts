@@ -4,7 +4,7 @@ import { OVERRIDES_PREFIX, type Override, parseOverride } from '../../model/serv
 import { createLookup } from '../components/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
 import { readChangeValues } from './change-details.ts';
-import type { Change } from './changes.ts';
+import type { RecordedChange } from './changes.ts';
 import { compareValues, type ValueDifference } from './compare-values.ts';
 
 export type Difference = ValueDifference & {
@@ -15,7 +15,7 @@ export type Difference = ValueDifference & {
 const lookup = createLookup<Difference>();
 
 /** Undefined until the values have been read. */
-export function lookupDifference(change: Change): Difference | undefined {
+export function lookupDifference(change: RecordedChange): Difference | undefined {
   return lookup(`${change.revision} ${change.key}`, async () => {
     const [before, after] = await readChangeValues(change);
     const isOverride = after !== undefined && change.key.startsWith(OVERRIDES_PREFIX);

@@ -5,7 +5,7 @@ import { createLookup } from '../components/lookup.ts';
 import { toLossyText } from '../store/bytes.ts';
 import { parseEffectiveOverride } from '../store/overrides.ts';
 import { readChangeValues } from './change-details.ts';
-import type { Change } from './changes.ts';
+import type { RecordedChange } from './changes.ts';
 import { readsPrefix, readsService } from './file-details.ts';
 import { files, type RenderedFile } from './files.ts';
 import { findRenderAfter, RENDER_DELAY_MS_MAX, type Render } from './renders.ts';
@@ -28,7 +28,7 @@ export interface Effects {
 /** Each file costs a few requests. Failed files are examined first. */
 const FILES_MAX = 20;
 
-export function findEffects(change: Change): Effects {
+export function findEffects(change: RecordedChange): Effects {
   const readers = findDependentFiles(change);
   const renders = readers
     .toSorted((a, b) => Number(b.state === 'failed') - Number(a.state === 'failed'))
@@ -52,16 +52,16 @@ export const isReloaded = ({ report: { reloadedAt = '', writtenAt = '' } }: Effe
 
 export const isConfirmed = ({ report }: Effect): boolean => isReloadConfirmed(report) !== false;
 
-function findDependentFiles(change: Change): RenderedFile[] {
+function findDependentFiles(change: RecordedChange): RenderedFile[] {
   const key = toLossyText(change.key);
   const [service] = toLossyText(findOverriddenInstance(change) ?? '').split('/');
   return files.value.filter((file) => readsPrefix(file, key) || (service !== '' && readsService(file, service!)));
 }
 
 /** An override affects files indirectly, through the keys that the agent then writes for the instance. */
-export function isSoleCause(change: Change, { inputs }: Render): boolean {
+export function isSoleCause(change: RecordedChange, { inputs }: Render): boolean {
   const instance = findOverriddenInstance(change);
-  const isApplied = ({ key, revision, time = 0 }: Change) =>
+  const isApplied = ({ key, revision, time = 0 }: RecordedChange) =>
     instance !== undefined &&
     revision > change.revision &&
     time - (change.time ?? 0) <= RENDER_DELAY_MS_MAX &&
@@ -72,7 +72,7 @@ export function isSoleCause(change: Change, { inputs }: Render): boolean {
 const lookup = createLookup<boolean>();
 
 /** Returns `<name>/<id>` if the change drained or resumed an instance. */
-function findOverriddenInstance(change: Change): string | undefined {
+function findOverriddenInstance(change: RecordedChange): string | undefined {
   if (!change.key.startsWith(OVERRIDES_PREFIX)) return undefined;
   const changesState = lookup(`${change.revision} ${change.key}`, async () => {
     const [before, after] = (await readChangeValues(change)).map(parseEffectiveOverride);

@@ -1,12 +1,12 @@
 /** Hosts that cannot enroll. */
 import { escapeInvisible, fromText } from '../store/bytes.ts';
-import type { EnrollmentFailure } from '../store/cluster.ts';
+import type { EnrollmentProblem } from '../store/cluster.ts';
 import { formatList, t } from '../text/text.ts';
 import { cluster } from './members.ts';
 import { buildPhrase, toPlainText } from './phrase.ts';
-import { formatNodeNames, type Problem, withPeriod } from './problems.ts';
+import { type FleetProblem, formatNodeNames, withPeriod } from './problems.ts';
 
-export function findEnrollmentProblems(): Problem[] {
+export function findEnrollmentProblems(): FleetProblem[] {
   return (cluster.value?.enrollment?.failures ?? []).map((failure) => {
     const { hosts } = failure;
     const names = formatNodeNames(hosts.map((name) => escapeInvisible(name)));
@@ -24,7 +24,7 @@ export function findEnrollmentProblems(): Problem[] {
   });
 }
 
-export function describeEnrollmentFailure({ reason, remedy }: EnrollmentFailure): string {
+export function describeEnrollmentFailure({ reason, remedy }: EnrollmentProblem): string {
   return `${t('Rejected: {reason}.', { reason })} ${remedy}`.trim();
 }
 

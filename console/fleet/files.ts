@@ -2,7 +2,7 @@
 import { computed } from '@preact/signals';
 import { parseTime } from '../../model/fleet/instance-status.ts';
 import { isReloadConfirmed } from '../../model/renderer-report.ts';
-import { getTemplatePath, type Template, templates } from '../store/templates.ts';
+import { getTemplatePath, type TemplateRecord, templates } from '../store/templates.ts';
 
 export { mirror as filesMirror, watchTemplates as followFiles } from '../store/templates.ts';
 
@@ -14,7 +14,7 @@ export { mirror as filesMirror, watchTemplates as followFiles } from '../store/t
  */
 export type FileState = 'ok' | 'waiting' | 'failed' | 'differs' | 'missing' | 'unreadable';
 
-export interface RenderedFile extends Template {
+export interface RenderedFile extends TemplateRecord {
   readonly host: string;
   /** Falls back to the resource name if the path is unknown. */
   readonly path: string;
@@ -41,11 +41,11 @@ const KNOWN_APPLICATIONS = {
   redis: 'Redis',
 };
 
-const fileCache = new WeakMap<Template, RenderedFile>();
+const fileCache = new WeakMap<TemplateRecord, RenderedFile>();
 
 export const files = computed((): readonly RenderedFile[] => templates.value.map(toRenderedFile));
 
-function toRenderedFile(template: Template): RenderedFile {
+function toRenderedFile(template: TemplateRecord): RenderedFile {
   let file = fileCache.get(template);
   if (file === undefined) {
     const { report, node: host } = template;

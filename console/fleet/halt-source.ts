@@ -4,7 +4,7 @@ import type { HaltSource } from '../../model/rollouts/ended-halts.ts';
 import { fromText } from '../store/bytes.ts';
 import { readAll, readKey, readPrefix } from '../store/keys.ts';
 import { mayRead, mayReadKey } from '../store/permissions.ts';
-import { StoreError } from '../store/session.ts';
+import { ResponseError } from '../store/session.ts';
 import { PAGE_SIZE } from './records.ts';
 
 const LATEST_KEY_QUERY = { limit: '1', keys_only: true, sort_target: 'MOD', sort_order: 'DESCEND' };
@@ -32,7 +32,7 @@ export const haltSource: HaltSource = {
     try {
       return (await (isPrefix(range) ? readAll(fromText(range), PAGE_SIZE, { at }) : readKeyRange(range, at))).pairs;
     } catch (error) {
-      if (error instanceof StoreError && /compacted|future revision/.test(error.message)) return undefined;
+      if (error instanceof ResponseError && /compacted|future revision/.test(error.message)) return undefined;
       throw error;
     }
   },

@@ -8,10 +8,10 @@ export interface PhraseSegment {
 }
 
 export type Phrase = readonly PhraseSegment[];
-export type Values = Readonly<Record<string, string | number>>;
+export type PhraseValues = Readonly<Record<string, string | number>>;
 
 /** `template` is a translated string with unfilled placeholders. Text between two `*` is highlighted. */
-export function buildPhrase(template: string, values: Values = {}): Phrase {
+export function buildPhrase(template: string, values: PhraseValues = {}): Phrase {
   return template
     .split('*')
     .flatMap((part, i) => (part === '' ? [] : [{ text: t(part, values), marked: i % 2 === 1 }]));

@@ -7,7 +7,7 @@ import { t } from '../text/text.ts';
 import { findCauseLazily } from './lazy-causes.ts';
 import { LazyUndo } from './lazy-undo.tsx';
 import type { Phrase } from './phrase.ts';
-import { formatAuthorName, formatMoreProblems, type Problem } from './problems.ts';
+import { type FleetProblem, formatAuthorName, formatMoreProblems } from './problems.ts';
 
 export function PhraseText({ phrase }: { phrase: Phrase }): JSX.Element {
   return (
@@ -26,9 +26,9 @@ export function PhraseText({ phrase }: { phrase: Phrase }): JSX.Element {
 }
 
 export interface ProblemBannerProps {
-  readonly problem: Problem;
+  readonly problem: FleetProblem;
   /** Additional problems, shown as links below the headline. */
-  readonly others?: readonly Problem[];
+  readonly others?: readonly FleetProblem[];
   /** A warning that the problem list may be incomplete. */
   readonly note?: string;
   /** Whether the screen already shows the problem's subject, so no link to it is needed. */

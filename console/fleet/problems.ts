@@ -4,19 +4,19 @@ import { computed, signal } from '@preact/signals';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';
 import { hasOnlyZeroWeights } from '../../model/fleet/service-status.ts';
 import { type Bytes, fromText } from '../store/bytes.ts';
-import type { Cluster, Member } from '../store/cluster.ts';
+import type { Cluster, ClusterMember } from '../store/cluster.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { formatList, pluralize, t } from '../text/text.ts';
 import { watchChanges } from './changes.ts';
 import { files, followFiles, getFileName, type RenderedFile } from './files.ts';
 import { cluster, watchMembers } from './members.ts';
-import { buildPhrase, formatPastTime, type Phrase, toPlainText, type Values } from './phrase.ts';
+import { buildPhrase, formatPastTime, type Phrase, type PhraseValues, toPlainText } from './phrase.ts';
 import {
   countByState,
   countUnreachable,
+  type FleetService,
   isFlapping,
   nodes,
-  type Service,
   services,
   watchServices,
 } from './services.ts';
@@ -24,7 +24,7 @@ import { describeError, describeFailedCheck, describeFileFailure, describeStalen
 
 export type ProblemKind = 'store' | 'node' | 'service' | 'rollout' | 'file';
 
-export interface Problem {
+export interface FleetProblem {
   readonly kind: ProblemKind;
   /** `bad` means that something is broken. `warn` means that it is degraded. */
   readonly level: 'bad' | 'warn';
@@ -47,13 +47,13 @@ export interface Problem {
 export interface FleetSnapshot {
   readonly cluster: Pick<Cluster, 'members' | 'alarms' | 'quorum'> | undefined;
   readonly nodes: readonly NodeStatus[];
-  readonly services: readonly Service[];
+  readonly services: readonly FleetService[];
   readonly files: readonly RenderedFile[];
-  readonly deferredProblems: readonly Problem[];
+  readonly deferredProblems: readonly FleetProblem[];
 }
 
 /** Set by deferred-problems.ts. */
-export const deferredProblems = signal<readonly Problem[]>([]);
+export const deferredProblems = signal<readonly FleetProblem[]>([]);
 
 export const problems = computed(() =>
   findProblems({
@@ -75,7 +75,7 @@ export const watchFleet = withRefCount(() => {
 
 const KINDS: readonly ProblemKind[] = ['store', 'node', 'service', 'rollout', 'file'];
 
-export function findProblems(snapshot: FleetSnapshot): Problem[] {
+export function findProblems(snapshot: FleetSnapshot): FleetProblem[] {
   const found = [
     ...findClusterProblems(snapshot),
     ...snapshot.nodes.flatMap((node) => findNodeProblem(node) ?? []),
@@ -83,7 +83,7 @@ export function findProblems(snapshot: FleetSnapshot): Problem[] {
     ...snapshot.files.flatMap((file) => findFileProblem(file) ?? []),
     ...snapshot.deferredProblems,
   ];
-  const rank = ({ level, kind }: Problem) => (level === 'bad' ? 0 : KINDS.length) + KINDS.indexOf(kind);
+  const rank = ({ level, kind }: FleetProblem) => (level === 'bad' ? 0 : KINDS.length) + KINDS.indexOf(kind);
   return found.sort((a, b) => rank(a) - rank(b) || (a.since ?? 0) - (b.since ?? 0));
 }
 
@@ -91,7 +91,7 @@ export function findProblems(snapshot: FleetSnapshot): Problem[] {
  * Builds a title and sentence from two templates, without and with the time: `*{name} is down*`, `*{name} is down*
  * since {time}`.
  */
-function buildHeadline(plainText: string, withTime: string, values: Values, since: number | undefined) {
+function buildHeadline(plainText: string, withTime: string, values: PhraseValues, since: number | undefined) {
   const title = toPlainText(buildPhrase(plainText, values));
   return {
     title,
@@ -104,7 +104,7 @@ function buildHeadline(plainText: string, withTime: string, values: Values, sinc
 
 export const withPeriod = (sentence: Phrase): Phrase => [...sentence, { text: t('.'), marked: false }];
 
-function findClusterProblems({ cluster: found }: FleetSnapshot): Problem[] {
+function findClusterProblems({ cluster: found }: FleetSnapshot): FleetProblem[] {
   if (found === undefined) return [];
   const common = { kind: 'store', link: ['overview', 'store'] } as const;
   const { accepts, voters, answering, needed, since: stuckSince } = found.quorum;
@@ -124,7 +124,7 @@ function findClusterProblems({ cluster: found }: FleetSnapshot): Problem[] {
     const why = `${describeQuorumRecovery(unreachable, needed - answering)} ${t('Services and proxies keep their current configuration, but registrations and writes fail.')}`;
     return [{ ...common, level: 'bad', subject: '', since, title, sentence: withPeriod([...sentence, ...tail]), why }];
   }
-  const alarms = found.alarms.map((alarm): Problem => {
+  const alarms = found.alarms.map((alarm): FleetProblem => {
     const isFull = alarm.includes('NOSPACE');
     const title = isFull ? t('Storage quota exceeded') : t('Data is inconsistent across members');
     const why = isFull ? t('Only reads and deletes are accepted until you free up space.') : alarm;
@@ -133,7 +133,7 @@ function findClusterProblems({ cluster: found }: FleetSnapshot): Problem[] {
   });
   const memberProblems = found.members
     .filter(({ reachable }) => !reachable)
-    .map((member): Problem => {
+    .map((member): FleetProblem => {
       const name = member.name || member.id;
       const since = member.silentSince ?? undefined;
       const { title, sentence } = buildHeadline(
@@ -153,14 +153,14 @@ function findClusterProblems({ cluster: found }: FleetSnapshot): Problem[] {
 }
 
 /** `n` is the number of unreachable members that must come back to restore quorum. */
-function describeQuorumRecovery(unreachable: readonly Member[], n: number): string {
+function describeQuorumRecovery(unreachable: readonly ClusterMember[], n: number): string {
   if (n <= 0) return t('The reachable members have not elected a leader.');
   const names = unreachable.map(({ name, id }) => name || id);
   if (n === names.length) return t('Start {names} to restore quorum.', { names: names.join(', ') });
   return t('Start {n} of these members to restore quorum: {names}.', { n, names: names.join(', ') });
 }
 
-function findNodeProblem({ name, state, hadInstances, stale, processes }: NodeStatus): Problem | undefined {
+function findNodeProblem({ name, state, hadInstances, stale, processes }: NodeStatus): FleetProblem | undefined {
   const common = { kind: 'node', subject: name, link: ['nodes', fromText(name)], since: undefined } as const;
   if (state === 'unreachable') {
     const sentence = buildPhrase(t('*Node {name} is unreachable*'), { name });
@@ -188,10 +188,10 @@ export function formatNodeNames(names: readonly string[]): string {
     : `${all.slice(0, NODES_MAX).join(t(', '))} ${t('and {n} more', { n: all.length - NODES_MAX })}`;
 }
 
-type ProblemSummary = Pick<Problem, 'level' | 'since' | 'title' | 'sentence' | 'why'>;
+type ProblemSummary = Pick<FleetProblem, 'level' | 'since' | 'title' | 'sentence' | 'why'>;
 
 /** Describes the instances that expired, if there are any. */
-function describeExpiry(service: Service): ProblemSummary | undefined {
+function describeExpiry(service: FleetService): ProblemSummary | undefined {
   const { name, instances, lost, healthy, total } = service;
   const held = instances.filter(({ state }) => state === 'held');
   if (held.length > 0) {
@@ -224,7 +224,7 @@ function describeExpiry(service: Service): ProblemSummary | undefined {
   };
 }
 
-function findServiceProblem(service: Service): Problem | undefined {
+function findServiceProblem(service: FleetService): FleetProblem | undefined {
   const { name, instances, total, goneAt, usedBy } = service;
   const common = {
     kind: 'service',
@@ -260,7 +260,7 @@ function findServiceProblem(service: Service): Problem | undefined {
   return summary && { ...common, ...summary };
 }
 
-function describeWarning({ name, instances }: Service): ProblemSummary | undefined {
+function describeWarning({ name, instances }: FleetService): ProblemSummary | undefined {
   const [error] = instances.flatMap(({ errors }) => errors);
   if (error === undefined && !instances.some(isFlapping)) return undefined;
   const sentence = buildPhrase(error ? t('*{name} has an invalid record*') : t('*{name} is flapping*'), { name });
@@ -268,7 +268,7 @@ function describeWarning({ name, instances }: Service): ProblemSummary | undefin
   return { level: 'warn', since: undefined, title: toPlainText(sentence), sentence: withPeriod(sentence), why };
 }
 
-function describeFailing(service: Service, failing: Service['instances']): ProblemSummary {
+function describeFailing(service: FleetService, failing: FleetService['instances']): ProblemSummary {
   const { name, instances, total } = service;
   const times = failing.flatMap(({ since }) => since ?? []);
   const since = times.length === 0 ? undefined : Math.min(...times);
@@ -298,7 +298,7 @@ function selectServiceMessages(isDown: boolean, failing: number): [plain: string
 }
 
 /** Returns the most common check output among the failing instances. */
-export function describeServiceFailure({ instances }: Service): string {
+export function describeServiceFailure({ instances }: FleetService): string {
   const counts = new Map<string, number>();
   for (const { checks } of instances) {
     const [first] = checks;
@@ -312,7 +312,7 @@ export function describeServiceFailure({ instances }: Service): string {
 /** Strips the `@host` suffix from an author name. */
 export const formatAuthorName = (author: string): string => author.replace(/(?<=.)@.*$/, '');
 
-function findFileProblem(file: RenderedFile): Problem | undefined {
+function findFileProblem(file: RenderedFile): FleetProblem | undefined {
   const { host, path, state, since, refused, writtenAt } = file;
   if (state === 'ok' || state === 'waiting') return undefined;
   const common = { kind: 'file', subject: path, link: ['files', file.id] } as const;

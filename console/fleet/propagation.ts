@@ -1,6 +1,6 @@
 /** How far a change has propagated: from the store to files, and from files to the applications that read them. */
 import { t } from '../text/text.ts';
-import type { Change } from './changes.ts';
+import type { RecordedChange } from './changes.ts';
 import { type Effect, findEffects, isConfirmed, isReloaded } from './effects.ts';
 import { getFileName, type RenderedFile } from './files.ts';
 
@@ -14,7 +14,7 @@ export interface Propagation {
 const HOSTS_MAX = 3;
 
 /** Undefined if the change has no proven effect on any file. */
-export function describePropagation(change: Change): Propagation | undefined {
+export function describePropagation(change: RecordedChange): Propagation | undefined {
   const { failed, pending, written } = findEffects(change);
   const formatEffects = (effects: readonly Effect[]) => formatFilesAndHosts(effects.map(({ file }) => file));
   if (failed.length > 0) return { state: 'bad', text: t('Failed to update {files} on {hosts}', formatEffects(failed)) };

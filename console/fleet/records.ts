@@ -8,7 +8,7 @@ import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { READS_PREFIX } from '../../model/services/reads.ts';
 import { fromText } from '../store/bytes.ts';
-import { Mirror } from '../store/mirror.ts';
+import { PairMirror } from '../store/mirror.ts';
 import { withRefCount } from '../store/ref-count.ts';
 
 /** Key-value pairs per request. */
@@ -16,12 +16,12 @@ export const PAGE_SIZE = 2000;
 const FAILURES_ROOT = fromText(FAILURES_PREFIX);
 const READS_ROOT = fromText(READS_PREFIX);
 
-export const failures = new Mirror(PAGE_SIZE);
-export const markers = new Mirror(PAGE_SIZE);
-export const nodeRecords = new Mirror(PAGE_SIZE);
-export const reads = new Mirror(PAGE_SIZE);
+export const failures = new PairMirror(PAGE_SIZE);
+export const markers = new PairMirror(PAGE_SIZE);
+export const nodeRecords = new PairMirror(PAGE_SIZE);
+export const reads = new PairMirror(PAGE_SIZE);
 /** Subscriber reports and rollout records. Watched by rollouts.ts. */
-export const subscribers = new Mirror(PAGE_SIZE);
+export const subscribers = new PairMirror(PAGE_SIZE);
 
 export const watchRecords = withRefCount(() => {
   const stops = [

@@ -8,7 +8,7 @@ import { createLookup } from '../components/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { readChangesBetween } from './change-details.ts';
-import { type Change, readChanges } from './changes.ts';
+import { type RecordedChange, readChanges } from './changes.ts';
 import { listKeys, overlapsPrefix } from './file-details.ts';
 import type { RenderedFile } from './files.ts';
 
@@ -17,7 +17,7 @@ export interface Render {
   /** The file was up to date before this render. */
   readonly followsSuccess: boolean;
   /** All changes to the file's keys since its previous output, newest first. Never empty. */
-  readonly inputs: readonly Change[];
+  readonly inputs: readonly RecordedChange[];
 }
 
 /** Maximum number of reports listed per file, and maximum number read to find the next result. */
@@ -98,7 +98,7 @@ async function readReport({ key }: RenderedFile, revision: number) {
 async function describeRender(
   before: PublishedTemplate,
   report: PublishedTemplate,
-  update: Change,
+  update: RecordedChange,
 ): Promise<Render | undefined> {
   if (before.revision === undefined) return undefined;
   const hasOutput = (report.revision ?? 0) > before.revision;

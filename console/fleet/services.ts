@@ -15,20 +15,20 @@ import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { createSetting } from '../preferences/settings.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
-import type { Change } from '../store/live.ts';
-import { Mirror } from '../store/mirror.ts';
+import type { PairChange } from '../store/live.ts';
+import { PairMirror } from '../store/mirror.ts';
 import { mirror as overrides, parseEffectiveOverride, watchOverrides } from '../store/overrides.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { templates } from '../store/templates.ts';
 import { failures, markers, nodeRecords, PAGE_SIZE, watchRecords } from './records.ts';
 
-export interface Instance extends InstanceStatus {
+export interface FleetInstance extends InstanceStatus {
   /** Number of recent up/down transitions observed by this page. */
   readonly turns: number;
 }
 
-export interface Service extends ServiceStatus {
-  readonly instances: readonly Instance[];
+export interface FleetService extends ServiceStatus {
+  readonly instances: readonly FleetInstance[];
   /**
    * When the last instance was removed. Undefined if instances remain, or if that happened before the console was
    * opened.
@@ -47,7 +47,7 @@ const prefixesSetting = createSetting('services');
 export const prefixes = signal<readonly string[]>(
   prefixesSetting.read()?.split(' ') ?? Object.values(DEFAULT_PREFIXES),
 );
-export const mirror = new Mirror(PAGE_SIZE);
+export const mirror = new PairMirror(PAGE_SIZE);
 
 export function setPrefixes(text: string): void {
   const next = text.split(/[\s,]+/).filter((prefix) => prefix !== '');
@@ -81,9 +81,9 @@ export const watchServices = withRefCount(() => {
 const transitions = signal<ReadonlyMap<string, readonly number[]>>(new Map());
 const removalTimes = signal<ReadonlyMap<string, number>>(new Map());
 
-export const isFlapping = ({ turns: seen }: Instance): boolean => seen >= FLAPS_MIN;
+export const isFlapping = ({ turns: seen }: FleetInstance): boolean => seen >= FLAPS_MIN;
 
-function recordTransitions(changes: readonly Change[]): void {
+function recordTransitions(changes: readonly PairChange[]): void {
   const now = Date.now();
   const nextTransitions = new Map(transitions.peek());
   const nextRemovalTimes = new Map(removalTimes.peek());
@@ -160,7 +160,7 @@ interface CachedService {
   readonly parts: readonly InstancePart[];
   /** The service's holds and transition count, serialized for comparison. */
   readonly extras: string;
-  readonly instances: Instance[];
+  readonly instances: FleetInstance[];
 }
 
 let serviceCache = new Map<string, CachedService>();
@@ -195,15 +195,15 @@ const fleet = computed(() => {
 
 export const nodes = computed(() => fleet.value.nodes);
 
-let previousServices = new Map<string, Service>();
+let previousServices = new Map<string, FleetService>();
 
 /** Each service object keeps its identity until something in it changes. */
-export const services = computed((): readonly Service[] => {
-  const next = new Map<string, Service>();
+export const services = computed((): readonly FleetService[] => {
+  const next = new Map<string, FleetService>();
   // Renderers use the default layouts, so only those can confirm that a service is missing.
   const seesDefaults = textRoots.value.some((root) => DEFAULT_ROOTS.includes(root));
   const isUnread = mirror.state.value === 'failed' && mirror.pairs.value.size === 0;
-  for (const service of fleet.value.services as readonly Service[]) {
+  for (const service of fleet.value.services as readonly FleetService[]) {
     const { name, instances, total } = service;
     // Before the first successful read, other records alone would make every service look down.
     if (isUnread || countLayouts(name) === 0) continue;
@@ -223,15 +223,15 @@ export const services = computed((): readonly Service[] => {
   return all.length === size ? all : all.sort((a, b) => compareNames(a.name, b.name));
 });
 
-export const countByState = ({ instances }: Service, ...states: readonly InstanceState[]): number =>
+export const countByState = ({ instances }: FleetService, ...states: readonly InstanceState[]): number =>
   instances.filter(({ state }) => states.includes(state)).length;
 
 /** Counts instances whose agent has stopped renewing them, whether or not a reader holds them. */
-export const countUnreachable = (service: Service): number =>
+export const countUnreachable = (service: FleetService): number =>
   countByState(service, 'expired', 'held') + service.total - service.instances.length;
 
 /** Counts the tick marks that represent a service's instances. */
-export function countTicks(service: Service): { passing: number; failing: number; off: number } {
+export function countTicks(service: FleetService): { passing: number; failing: number; off: number } {
   const failing = countByState(service, 'failing') + countUnreachable(service);
   return { passing: service.healthy, failing, off: service.total - service.healthy - failing };
 }

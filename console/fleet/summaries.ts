@@ -6,7 +6,7 @@ import { fromText, toDisplayText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import type { RenderedFile } from './files.ts';
 import { formatPastTime } from './phrase.ts';
-import type { Instance } from './services.ts';
+import type { FleetInstance } from './services.ts';
 
 /** Returns the port from a connection-refused error, if the output contains one. */
 export const parseRefusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
@@ -48,7 +48,7 @@ export function summarizeError(message: string): string {
   return line.length > SUMMARY_LENGTH_MAX ? `${line.slice(0, SUMMARY_LENGTH_MAX)}…` : line;
 }
 
-export const describeError = ({ key, reason }: Instance['errors'][number]): string =>
+export const describeError = ({ key, reason }: FleetInstance['errors'][number]): string =>
   `${toDisplayText(fromText(key))}: ${reason}`;
 
 export function describeStaleness({ reader, cause, since }: ReportedStaleness): string {

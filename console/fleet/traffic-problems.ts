@@ -6,12 +6,12 @@ import type { Finding } from '../../model/traffic/records.ts';
 import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { pluralize, t } from '../text/text.ts';
 import { buildPhrase, formatPastTime, toPlainText } from './phrase.ts';
-import { type Problem, withPeriod } from './problems.ts';
-import { countByState, type Service, services } from './services.ts';
+import { type FleetProblem, withPeriod } from './problems.ts';
+import { countByState, type FleetService, services } from './services.ts';
 import { explainUnknownFindings, findingsByService } from './traffic.ts';
 
 /** At most one for each service. A service that is down already has a problem that explains its failing requests. */
-export const trafficProblems = computed((): Problem[] => {
+export const trafficProblems = computed((): FleetProblem[] => {
   const down = new Set(services.value.filter(isDown).map(({ name }) => name));
   return [...findingsByService.value].flatMap(([name, own]) => (down.has(name) ? [] : findTrafficProblem(name, own)));
 });
@@ -20,9 +20,11 @@ export const trafficWarning = computed(() =>
   explainUnknownFindings(services.value.filter(hasRoutes).map(({ name }) => name)),
 );
 
-const isDown = (service: Service): boolean => countByState(service, 'up') === 0 && countByState(service, 'failing') > 0;
+const isDown = (service: FleetService): boolean =>
+  countByState(service, 'up') === 0 && countByState(service, 'failing') > 0;
 
-const hasRoutes = ({ instances }: Service): boolean => instances.some(({ instance }) => instance?.routes !== undefined);
+const hasRoutes = ({ instances }: FleetService): boolean =>
+  instances.some(({ instance }) => instance?.routes !== undefined);
 
 export const formatFinding = (finding: Finding): string =>
   escapeInvisible(t('On {node}, {finding}.', { node: finding.node, finding: describeFinding(finding) }));
@@ -36,7 +38,7 @@ export function summarizeFindings(findings: readonly Finding[]): string {
 }
 
 /** `findings` are sorted oldest first, and not empty. */
-function findTrafficProblem(name: string, findings: readonly Finding[]): Problem {
+function findTrafficProblem(name: string, findings: readonly Finding[]): FleetProblem {
   const { routes, instances } = listFailing(findings);
   const worst = findings.find(({ instance }) => instance === undefined) ?? findings[0]!;
   const [plain, withTime] = selectHeadlines(routes.length, instances.length);

@@ -6,12 +6,12 @@ import { TRAFFIC_PREFIX } from '../../model/traffic/prefix.ts';
 import { parseTrafficRecord, type TrafficRecord } from '../../model/traffic/records.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
-import { Mirror } from '../store/mirror.ts';
+import { PairMirror } from '../store/mirror.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { t } from '../text/text.ts';
 import { PAGE_SIZE } from './records.ts';
 
-const mirror = new Mirror(PAGE_SIZE);
+const mirror = new PairMirror(PAGE_SIZE);
 
 export const watchTraffic = withRefCount(() => mirror.watchReadable([TRAFFIC_PREFIX]));
 

@@ -1,6 +1,6 @@
-import type { Change } from './changes.ts';
+import type { RecordedChange } from './changes.ts';
 
 export interface UndoProps {
-  readonly change: Change;
+  readonly change: RecordedChange;
   readonly onClose: () => void;
 }

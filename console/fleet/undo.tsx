@@ -7,11 +7,11 @@ import { ErrorMessage } from '../components/error-message.tsx';
 import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
 import { formatDeleteCommands, formatSaveCommands } from '../store/commands.ts';
 import { deleteKey, type LeasePlan, planLease, saveKey } from '../store/save-key.ts';
-import { StoreError } from '../store/session.ts';
+import { ResponseError } from '../store/session.ts';
 import { formatDayAndTime } from '../text/relative-time.ts';
 import { t } from '../text/text.ts';
 import { readChangePairs } from './change-details.ts';
-import type { Change } from './changes.ts';
+import type { RecordedChange } from './changes.ts';
 import { formatAuthorName } from './problems.ts';
 import type { UndoProps } from './undo-props.ts';
 
@@ -21,13 +21,13 @@ interface UndoPlan extends LeasePlan {
   readonly after: Bytes | undefined;
 }
 
-async function planUndo(change: Change): Promise<UndoPlan> {
+async function planUndo(change: RecordedChange): Promise<UndoPlan> {
   const [before, after] = await readChangePairs(change);
   return { before: before?.value, after: after?.value, ...(await planLease(before?.lease, after)) };
 }
 
 /** Returns the revision that the key must still have, or 0 if it was deleted and must not exist. */
-const getExpectedRevision = ({ type, revision }: Change) => (type === 'delete' ? 0 : revision);
+const getExpectedRevision = ({ type, revision }: RecordedChange) => (type === 'delete' ? 0 : revision);
 
 export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
   const [plan, setPlan] = useState<UndoPlan>();
@@ -42,7 +42,7 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
     change.time === undefined ? t('Undo') : t('Undo the change from {time}', { time: formatDayAndTime(change.time) });
   const run = async () => {
     const { ok } = await (before === undefined ? deleteKey(key, at, why) : saveKey(key, before, at, why, lease));
-    if (!ok) throw new StoreError(412, { error: t('The key has been modified since this change.') });
+    if (!ok) throw new ResponseError(412, { error: t('The key has been modified since this change.') });
   };
   return (
     <Confirm

@@ -1,7 +1,7 @@
 /** An empty list means "none" only if its keys have been read. Otherwise, these messages are shown instead. */
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { type Bytes, fromText, toDisplayText } from '../store/bytes.ts';
-import type { Mirror } from '../store/mirror.ts';
+import type { PairMirror } from '../store/mirror.ts';
 import { listReadablePrefixes } from '../store/permissions.ts';
 import { formatList, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
@@ -24,7 +24,7 @@ export function explainUnknownFiles(id: Bytes = ''): string | undefined {
     : explainMissingData(filesMirror, [PUBLISHED_PREFIX + id]);
 }
 
-function explainMissingData(source: Mirror, prefixes: readonly Bytes[]): string | undefined {
+function explainMissingData(source: PairMirror, prefixes: readonly Bytes[]): string | undefined {
   const unread = prefixes.filter((prefix) => source.state.value === 'failed' || !source.covers(prefix));
   if (unread.length === 0) return undefined;
   const values = { prefixes: formatList(unread.map((prefix) => toDisplayText(prefix))) };

@@ -1,6 +1,6 @@
 /** Preferences persisted in this browser. */
 
-export interface Setting {
+interface Setting {
   read(): string | undefined;
   write(value: string): void;
 }

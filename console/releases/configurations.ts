@@ -17,7 +17,7 @@ import { subscribers } from '../fleet/records.ts';
 import { watchRollouts } from '../fleet/rollouts.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
-import { Mirror } from '../store/mirror.ts';
+import { PairMirror } from '../store/mirror.ts';
 import { listReadablePrefixes } from '../store/permissions.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { mirror as templatesMirror, watchTemplates } from '../store/templates.ts';
@@ -25,9 +25,9 @@ import { mirror as templatesMirror, watchTemplates } from '../store/templates.ts
 /** Key-value pairs per request. */
 const PAGE_SIZE = 1000;
 
-export const configurationsMirror = new Mirror(PAGE_SIZE);
+export const configurationsMirror = new PairMirror(PAGE_SIZE);
 /** Reports from 0.2.0 applications. The subscriber and template mirrors are shared with other screens. */
-export const reportsMirror = new Mirror(PAGE_SIZE);
+export const reportsMirror = new PairMirror(PAGE_SIZE);
 
 export const watchConfigurations = withRefCount(() =>
   configurationsMirror.watchPrefixes(listReadablePrefixes(CONFIGURATIONS_PREFIX)),

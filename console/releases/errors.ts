@@ -1,13 +1,13 @@
 /** User-facing messages for the model's release errors. */
 import { ReleaseError } from '../../model/releases/errors.ts';
 import { toDisplayText } from '../store/bytes.ts';
-import { StoreError } from '../store/session.ts';
+import { ResponseError } from '../store/session.ts';
 import { formatSize } from '../text/quantities.ts';
 import { t } from '../text/text.ts';
 
-export const preconditionFailed = (error: string): StoreError => new StoreError(412, { error });
+export const preconditionFailed = (error: string): ResponseError => new ResponseError(412, { error });
 
-/** Rethrows a ReleaseError as a translated StoreError, and other errors unchanged. */
+/** Rethrows a ReleaseError as a translated ResponseError, and other errors unchanged. */
 export function rethrowForUser(error: unknown): never {
   throw error instanceof ReleaseError ? preconditionFailed(describeError(error)) : error;
 }

@@ -1,5 +1,5 @@
 /** Formats key lists and authors for the Releases screen. */
-import type { Editors, Writer } from '../../model/releases/editors.ts';
+import type { Editors, RecordEditor } from '../../model/releases/editors.ts';
 import { type Bytes, toDisplayText } from '../store/bytes.ts';
 import { formatList, t } from '../text/text.ts';
 
@@ -12,13 +12,13 @@ export function formatKeys(keys: readonly Bytes[], prefix: Bytes): string {
 }
 
 /** Uses the full name, because `ann@a` and `ann@b` are different users. */
-export function formatAuthor({ name, claimed }: Writer): string {
+export function formatAuthor({ name, claimed }: RecordEditor): string {
   if (name === '') return t('Unknown');
   return claimed ? t('{name} (unverified)', { name }) : name;
 }
 
 /** '' if nobody else wrote to the record. */
-export function formatEditors({ named, hasUnknown }: Editors<Writer>): string {
+export function formatEditors({ named, hasUnknown }: Editors<RecordEditor>): string {
   const names = [...named.map(formatAuthor), ...(hasUnknown ? [t('unknown users')] : [])];
   return names.length === 0 ? '' : t('Also written by {names}', { names: formatList(names) });
 }

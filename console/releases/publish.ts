@@ -3,9 +3,9 @@
 import { extractSchemaPrefix } from '../../lib/formats/schema/rejection.ts';
 import { type CanarySelector, selectCanaries } from '../../model/releases/canary.ts';
 import {
-  type Change,
   type Edits,
   type Plan,
+  type PlannedChange,
   planEdits,
   planPromotion,
   planRollback,
@@ -27,14 +27,14 @@ import { formatSchemaKey } from '../../model/schemas/schema.ts';
 import { haltSource } from '../fleet/halt-source.ts';
 import { displayName } from '../store/display-name.ts';
 import { ConsoleStore } from '../store/model-store.ts';
-import { StoreError, session } from '../store/session.ts';
+import { ResponseError, session } from '../store/session.ts';
 import { t } from '../text/text.ts';
 import { findSubscribers } from './configurations.ts';
 import { preconditionFailed, rethrowForUser } from './errors.ts';
 import { formatKeys } from './format.ts';
 import { describeSchemaViolation } from './schema-check.ts';
 
-export interface Progress {
+export interface PublishProgress {
   readonly written: number;
   readonly total: number;
 }
@@ -65,7 +65,7 @@ export function rollBack(
   source: Release,
   message: string,
   force: boolean,
-  onProgress?: (progress: Progress) => void,
+  onProgress?: (progress: PublishProgress) => void,
 ): Promise<void> {
   const prepare = async () => {
     const changes = requireNoConflicts(configuration, planRollback(configuration, source.record, { force }));
@@ -81,13 +81,13 @@ export function rollBack(
 }
 
 function rethrowWithSchemaHint(error: unknown): never {
-  if (!(error instanceof StoreError)) throw error;
+  if (!(error instanceof ResponseError)) throw error;
   const prefix = extractSchemaPrefix(error.message);
   if (prefix === undefined) throw error;
   const hint = t('To roll back anyway, save a copy of the schema at {key}, delete that key, and try again.', {
     key: formatSchemaKey(prefix),
   });
-  throw new StoreError(error.status, { error: error.message, hint });
+  throw new ResponseError(error.status, { error: error.message, hint });
 }
 
 export function promoteCanary(
@@ -134,7 +134,7 @@ async function submitPublication(
 /** Returns `publication` if the release matches its schemas. */
 async function validatePublication(
   configuration: Configuration,
-  changes: readonly Change[],
+  changes: readonly PlannedChange[],
   publication: Publication,
 ): Promise<Publication> {
   const error = await describeSchemaViolation(configuration, changes);
@@ -147,10 +147,10 @@ async function validatePublication(
       keyword: LAYERS_KEYWORD,
     },
   );
-  throw new StoreError(412, { error, hint });
+  throw new ResponseError(412, { error, hint });
 }
 
-function requireNoConflicts({ prefix }: Configuration, { changes, conflicts }: Plan): readonly Change[] {
+function requireNoConflicts({ prefix }: Configuration, { changes, conflicts }: Plan): readonly PlannedChange[] {
   if (conflicts.length === 0) return changes;
   const keys = formatKeys(
     conflicts.map(({ key }) => key),

@@ -1,8 +1,8 @@
 /** Reads releases on demand. Watched state lives in configurations.ts. */
 
-import { type Editors, listEditors, type Writer } from '../../model/releases/editors.ts';
+import { type Editors, listEditors, type RecordEditor } from '../../model/releases/editors.ts';
 import { type Configuration, ReleaseReader, type StoredRelease } from '../../model/releases/reader.ts';
-import type { ListOptions } from '../../model/store.ts';
+import type { StoreListOptions } from '../../model/store.ts';
 import { readChangeAuthors } from '../store/author.ts';
 import type { Bytes } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
@@ -14,7 +14,7 @@ export const reader = new ReleaseReader(new ConsoleStore());
 
 /** Lists the readable part of a prefix instead of failing. */
 class ReadableStore extends ConsoleStore {
-  override async *list(prefix: Bytes, options?: ListOptions): AsyncGenerator<readonly Pair[]> {
+  override async *list(prefix: Bytes, options?: StoreListOptions): AsyncGenerator<readonly Pair[]> {
     for (const each of listReadablePrefixes(prefix)) yield* super.list(each, options);
   }
 }
@@ -29,8 +29,8 @@ export interface PastRelease extends StoredRelease {
   /** Unix milliseconds. */
   readonly time: number;
   /** The name is '' if anonymous. */
-  readonly author: Writer;
-  readonly editors: Editors<Writer>;
+  readonly author: RecordEditor;
+  readonly editors: Editors<RecordEditor>;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Validates a release as a whole. The checker is downloaded only if a schema applies. */
 import { CHECK_MS_MAX, computeParseBudgetMs, VALIDATION_TIMEOUT_MESSAGE } from '../../lib/formats/schema/rejection.ts';
-import { applyChanges, type Change } from '../../model/releases/plan.ts';
+import { applyChanges, type PlannedChange } from '../../model/releases/plan.ts';
 import type { Configuration } from '../../model/releases/reader.ts';
 import { findSchemaViolation, type SchemaSubject } from '../../model/schemas/release-check.ts';
 import { toDisplayText } from '../store/bytes.ts';
@@ -12,7 +12,7 @@ import type { CheckMessage } from './schema-worker.ts';
 /** Describes the rule that the configuration would break after `changes`; undefined if there is none. */
 export async function describeSchemaViolation(
   configuration: Configuration,
-  changes: readonly Change[],
+  changes: readonly PlannedChange[],
 ): Promise<string | undefined> {
   const values = applyChanges(configuration, changes);
   const bytes = [...values].reduce((sum, [key, value]) => sum + key.length + value.length, 0);

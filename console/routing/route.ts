@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 import { type Bytes, fromPath, toPath } from '../store/bytes.ts';
 
-export interface Route {
+interface Route {
   readonly screen: string;
   /** The selected item, such as a key, or undefined if nothing is selected. */
   readonly selected: Bytes | undefined;

@@ -4,16 +4,16 @@ import { rpc } from './session.ts';
 
 export type PermissionType = 'READ' | 'WRITE' | 'READWRITE';
 
-export interface Permission {
+export interface RangePermission {
   readonly right: PermissionType;
   readonly key: Bytes;
   /** End of the range. An empty string matches only `key`; '\0' matches all keys from `key` onward. */
   readonly end: Bytes;
 }
 
-export interface Access {
+export interface UsersAndRoles {
   readonly users: readonly { readonly name: string; readonly roles: readonly string[] }[];
-  readonly roles: readonly { readonly name: string; readonly permissions: readonly Permission[] }[];
+  readonly roles: readonly { readonly name: string; readonly permissions: readonly RangePermission[] }[];
 }
 
 interface WirePermission {
@@ -22,7 +22,7 @@ interface WirePermission {
   readonly range_end?: string;
 }
 
-export async function readAccess(): Promise<Access> {
+export async function readAccess(): Promise<UsersAndRoles> {
   const [{ users = [] }, { roles = [] }] = await Promise.all([
     rpc<{ users?: readonly string[] }>('auth/user/list'),
     rpc<{ roles?: readonly string[] }>('auth/role/list'),
@@ -53,7 +53,7 @@ async function readEach<T>(names: readonly string[], read: (name: string) => Pro
   return results;
 }
 
-function decodePermission({ permType = 'READ', key = '', range_end = '' }: WirePermission): Permission {
+function decodePermission({ permType = 'READ', key = '', range_end = '' }: WirePermission): RangePermission {
   return { right: permType, key: atob(key), end: atob(range_end) };
 }
 
@@ -72,14 +72,14 @@ export function prefixRange(text: string): PermittedKeys {
 
 /** Returns the role that grants `right` on `key`, or undefined if none does. The `root` role grants everything. */
 export function findGrantingRole(
-  { users, roles }: Access,
+  { users, roles }: UsersAndRoles,
   user: string,
   right: 'READ' | 'WRITE',
   key: Bytes,
 ): string | undefined {
   const userRoles = users.find(({ name }) => name === user)?.roles ?? [];
   if (userRoles.includes('root')) return 'root';
-  const covers = (permission: Permission) =>
+  const covers = (permission: RangePermission) =>
     (permission.right === 'READWRITE' || permission.right === right) &&
     (permission.end === ''
       ? permission.key === key

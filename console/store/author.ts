@@ -2,7 +2,7 @@
 import type { Pair } from './keys.ts';
 import { rpc } from './session.ts';
 
-export interface Author {
+export interface ChangeAuthor {
   readonly time: Date;
   readonly name: string;
   /** Whether the name was supplied by the client and is unverified. */
@@ -23,7 +23,7 @@ interface WireAuthor {
  */
 export async function readChangeAuthors(
   pairs: readonly Pick<Pair, 'key' | 'modRevision'>[],
-): Promise<(Author | undefined)[]> {
+): Promise<(ChangeAuthor | undefined)[]> {
   const changes = pairs.map(({ key, modRevision }) => ({ key: btoa(key), revision: String(modRevision) }));
   const { authors = [] } = await rpc<{ authors?: readonly WireAuthor[] }>('history/authors', { changes });
   return pairs.map((_, i) => {

@@ -5,7 +5,7 @@ import { formatLeaseId } from './leases.ts';
 import { session } from './session.ts';
 
 /** `path` omits `/v3/`. The request must not contain a password, because users paste these commands elsewhere. */
-export interface Call {
+export interface GatewayCall {
   readonly path: string;
   readonly request: object;
 }
@@ -13,7 +13,7 @@ export interface Call {
 /** Placeholder for the password in a copied call. */
 export const PASSWORD_PLACEHOLDER = 'PASSWORD';
 
-export function formatCallCommands({ path, request }: Call): Commands {
+export function formatCallCommands({ path, request }: GatewayCall): Commands {
   const url = `${location.origin}/v3/${path}`;
   const body = JSON.stringify(request);
   const isAuthEnabled = session.value?.auth === true;
@@ -28,7 +28,7 @@ export function formatCallCommands({ path, request }: Call): Commands {
 }
 
 /** Joins several calls into one sequential script. */
-export function joinCallCommands(calls: readonly Call[]): Commands {
+export function joinCallCommands(calls: readonly GatewayCall[]): Commands {
   const perCall = calls.map(formatCallCommands);
   const joined = (name: keyof Commands) => perCall.map((commands) => commands[name]).join('\n');
   return { rosterctl: joined('rosterctl'), curl: joined('curl'), TypeScript: joined('TypeScript') };

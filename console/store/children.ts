@@ -3,7 +3,7 @@ import { type Bytes, fromText, toPath } from './bytes.ts';
 import { send } from './session.ts';
 
 /** An entry in a level: either a key or a group of keys with a common prefix. */
-export interface Child {
+export interface LevelEntry {
   readonly name: Bytes;
   /** The full key, or the group's common prefix. */
   readonly at: Bytes;
@@ -12,7 +12,7 @@ export interface Child {
 }
 
 export interface Children {
-  readonly children: readonly Child[];
+  readonly children: readonly LevelEntry[];
   /** Cursor for the next page. */
   readonly next: string | undefined;
 }
@@ -51,7 +51,7 @@ interface WireChild {
   readonly keys?: number;
 }
 
-function decodeChild(wire: WireChild): Child {
+function decodeChild(wire: WireChild): LevelEntry {
   const name = decodeBytes(wire.name, wire.nameEncoding);
   if (wire.prefix === undefined) return { name, at: decodeBytes(wire.key!, wire.keyEncoding), keys: undefined };
   return { name, at: decodeBytes(wire.prefix, wire.prefixEncoding), keys: wire.keys ?? -1 };

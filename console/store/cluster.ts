@@ -1,7 +1,7 @@
 import { send } from './session.ts';
 
 /** A null field is unknown, because the member is unreachable or had nothing to measure. */
-export interface Member {
+export interface ClusterMember {
   readonly id: string;
   readonly name: string;
   readonly address: string;
@@ -19,7 +19,7 @@ export interface Member {
   readonly commit: string;
 }
 
-export interface Sample {
+interface Sample {
   readonly reads: number;
   readonly writes: number;
   readonly p50: number | null;
@@ -37,7 +37,7 @@ export interface Quorum {
   readonly since: number | null;
 }
 
-export interface EnrollmentFailure {
+export interface EnrollmentProblem {
   readonly reason: string;
   /** Empty if none is known. */
   readonly remedy: string;
@@ -45,7 +45,7 @@ export interface EnrollmentFailure {
 }
 
 export interface Cluster {
-  readonly members: readonly Member[];
+  readonly members: readonly ClusterMember[];
   readonly quorum: Quorum;
   readonly alarms: readonly string[];
   readonly store: {
@@ -59,7 +59,7 @@ export interface Cluster {
   readonly samples: readonly Sample[];
   /** Null without the root role. Absent if the responding member is older than 0.5.0. */
   readonly enrollment?: {
-    readonly failures: readonly EnrollmentFailure[];
+    readonly failures: readonly EnrollmentProblem[];
     /** The reachable members that did not report their rejections. */
     readonly unchecked: readonly string[];
   } | null;

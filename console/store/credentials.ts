@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { rpc, send } from './session.ts';
 
-export interface Token {
+export interface ListedToken {
   readonly name: string;
   readonly kind: 'api' | 'login' | 'join';
   readonly user: string;
@@ -26,8 +26,8 @@ export interface RevokedNode {
   readonly revoked: number;
 }
 
-export interface Credentials {
-  readonly tokens: readonly Token[];
+interface Credentials {
+  readonly tokens: readonly ListedToken[];
   readonly hosts: readonly EnrolledHost[];
   readonly revokedNodes: readonly RevokedNode[];
 }
@@ -69,10 +69,10 @@ export function useCredentials(): CredentialsResult {
 
 const collator = new Intl.Collator('en');
 const compareNames = (a: { name: string }, b: { name: string }): number => collator.compare(a.name, b.name);
-const rankState = ({ state }: Token): number => (state === 'active' ? 0 : 1);
+const rankState = ({ state }: ListedToken): number => (state === 'active' ? 0 : 1);
 
 async function readCredentials(): Promise<Credentials> {
-  const tokens: Token[] = [];
+  const tokens: ListedToken[] = [];
   const hosts: EnrolledHost[] = [];
   let cursor = '';
   do {

@@ -8,7 +8,7 @@ import type { Pair } from './keys.ts';
 import { session } from './session.ts';
 import { getLastUser, isSwitchingUser } from './user.ts';
 
-export interface Draft {
+export interface EditorDraft {
   readonly text: string;
   readonly format: string;
   /** The key-value pair that the draft is based on. Undefined if the key did not exist. */
@@ -26,7 +26,7 @@ const DEBOUNCE_MS = 300;
 /** Uses the last signed-in user, so that edits made just before the session expired keep their owner. */
 const getOwner = () => (session.value?.auth === true ? getLastUser() : '');
 
-export const drafts = signal<ReadonlyMap<Bytes, Draft>>(loadDrafts());
+export const drafts = signal<ReadonlyMap<Bytes, EditorDraft>>(loadDrafts());
 const dirtyKeys = new Set<Bytes>();
 /** Drafts that the browser failed to store, for example because they are too large. */
 const failedKeys = new Set<Bytes>();
@@ -38,7 +38,7 @@ addEventListener('beforeunload', (event) => {
   if (failedKeys.size > 0 && !isSwitchingUser()) event.preventDefault();
 });
 
-export function setDraft(key: Bytes, draft: Draft | undefined): void {
+export function setDraft(key: Bytes, draft: EditorDraft | undefined): void {
   const next = new Map(drafts.value);
   if (draft === undefined) next.delete(key);
   else next.set(key, draft);
@@ -64,11 +64,11 @@ function persistDrafts(): void {
   dirtyKeys.clear();
 }
 
-function loadDrafts(): ReadonlyMap<Bytes, Draft> {
-  const found = new Map<Bytes, Draft>();
+function loadDrafts(): ReadonlyMap<Bytes, EditorDraft> {
+  const found = new Map<Bytes, EditorDraft>();
   try {
     for (const name of Object.keys(sessionStorage).filter((each) => each.startsWith(PREFIX))) {
-      const { owner: author, ...draft } = JSON.parse(sessionStorage.getItem(name)!) as Draft & { owner: string };
+      const { owner: author, ...draft } = JSON.parse(sessionStorage.getItem(name)!) as EditorDraft & { owner: string };
       if (author === getOwner()) found.set(name.slice(PREFIX.length), draft);
       else sessionStorage.removeItem(name);
     }

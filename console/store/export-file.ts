@@ -5,7 +5,7 @@
 import { type Bytes, CONTROL_CHARACTERS, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
 
-export interface Entry {
+interface Entry {
   readonly key: Bytes;
   readonly value: Bytes;
 }

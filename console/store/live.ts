@@ -15,13 +15,13 @@ export const membersVersion = signal(0);
 /** While disconnected, the `Date.now()` time at which the page's data was last current. */
 export const lastSyncedAt = signal(Date.now());
 
-export interface Change {
+export interface PairChange {
   readonly type: 'put' | 'delete';
   readonly pair: Pair;
   readonly previous: Pair | undefined;
 }
 
-export interface WatchOptions {
+interface WatchOptions {
   readonly key: Bytes;
   /** End of the range. Omit it to watch only `key`. */
   readonly end?: Bytes;
@@ -34,7 +34,7 @@ export interface WatchOptions {
   /** Also delivers up to the same number of older changes if users made them. */
   readonly people?: boolean;
   /** `skipped` is the number of changes dropped because of `newest`. */
-  readonly onChanges: (changes: readonly Change[], revision: number, skipped: number) => void;
+  readonly onChanges: (changes: readonly PairChange[], revision: number, skipped: number) => void;
   /** Called once, when the watch has caught up. */
   readonly onCurrent?: () => void;
   /** Called when the changes before `revision` have been compacted. The watch resumes from there. */
@@ -240,7 +240,7 @@ function receive(message: {
 }
 
 interface Changes {
-  readonly list: Change[];
+  readonly list: PairChange[];
   skipped: number;
 }
 

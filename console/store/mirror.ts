@@ -2,9 +2,9 @@
 import { batch, signal, untracked } from '@preact/signals';
 import { type Bytes, prefixEnd } from './bytes.ts';
 import { type Pair, readAll } from './keys.ts';
-import { type Change, watch } from './live.ts';
+import { type PairChange, watch } from './live.ts';
 import { listReadablePrefixes } from './permissions.ts';
-import { StoreError } from './session.ts';
+import { ResponseError } from './session.ts';
 
 const RETRY_MS = 4000;
 
@@ -37,7 +37,7 @@ function flush(): void {
   if (end - start > SLOW_UPDATE_MS) idleUntil = end + IDLE_FACTOR * (end - start);
 }
 
-export class Mirror {
+export class PairMirror {
   readonly pairs = signal<ReadonlyMap<Bytes, Pair>>(new Map());
   readonly state = signal<'reading' | 'ready' | 'failed'>('reading');
   readonly error = signal<unknown>(undefined);
@@ -52,7 +52,7 @@ export class Mirror {
 
   get isDenied(): boolean {
     const { value } = this.error;
-    return this.state.value === 'failed' && value instanceof StoreError && value.status === 403;
+    return this.state.value === 'failed' && value instanceof ResponseError && value.status === 403;
   }
 
   get isPartial(): boolean {
@@ -71,7 +71,7 @@ export class Mirror {
    * Like {@link watchPrefixes}, but limited to the readable part of the prefixes. Access is denied only if nothing is
    * readable.
    */
-  watchReadable(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
+  watchReadable(prefixes: readonly Bytes[], onChanges?: (changes: readonly PairChange[]) => void): () => void {
     const parts = untracked(() => prefixes.flatMap(listReadablePrefixes));
     const isPartial = parts.length > 0 && prefixes.some((prefix) => !parts.includes(prefix));
     this.#readablePrefixes.value = isPartial ? parts : undefined;
@@ -82,10 +82,10 @@ export class Mirror {
    * Watches the prefixes until the returned function is called. `onChanges` runs before the changes are applied to
    * `pairs`.
    */
-  watchPrefixes(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
+  watchPrefixes(prefixes: readonly Bytes[], onChanges?: (changes: readonly PairChange[]) => void): () => void {
     let stopped = false;
     let stops: (() => void)[] = [];
-    let pending: Change[] = [];
+    let pending: PairChange[] = [];
     let timer: ReturnType<typeof setTimeout> | undefined;
     const stop = () => {
       clearTimeout(timer);
@@ -126,7 +126,7 @@ export class Mirror {
             },
             // Changes were missed, so reload everything.
             onCompacted: () => void begin(),
-            onRefused: (reason) => fail(new StoreError(403, { error: reason })),
+            onRefused: (reason) => fail(new ResponseError(403, { error: reason })),
           }),
         );
       } catch (error) {
@@ -140,7 +140,7 @@ export class Mirror {
     };
   }
 
-  #applyChanges(changes: readonly Change[]): void {
+  #applyChanges(changes: readonly PairChange[]): void {
     const next = new Map(this.pairs.value);
     for (const { type, pair } of changes) {
       if (type === 'put') next.set(pair.key, pair);

@@ -1,11 +1,18 @@
 /** Implements the model's `Store` interface on top of the console API. */
 import { nestWrites } from '../../model/nested-writes.ts';
-import type { Condition, ListOptions, LookupResult, Store, Transaction, Write } from '../../model/store.ts';
+import type {
+  LookupResult,
+  RevisionCondition,
+  Store,
+  StoreListOptions,
+  StoreTransaction,
+  Write,
+} from '../../model/store.ts';
 import { t } from '../text/text.ts';
 import { type Bytes, prefixEnd, toDisplayText } from './bytes.ts';
 import { decodeKeyValue, type Pair, readAll, type WirePair } from './keys.ts';
 import { mayRead, mayReadKey, mayWriteKey } from './permissions.ts';
-import { loadSession, mayChange, rpc, StoreError } from './session.ts';
+import { loadSession, mayChange, ResponseError, rpc } from './session.ts';
 import { buildDeleteOp } from './txn-parts.ts';
 
 /** Keys per request. */
@@ -34,18 +41,21 @@ export class ConsoleStore implements Store {
     return { entries, revision: Number(header.revision) };
   }
 
-  async *list(prefix: Bytes, { revision = 0, keysOnly = false }: ListOptions = {}): AsyncGenerator<readonly Pair[]> {
+  async *list(
+    prefix: Bytes,
+    { revision = 0, keysOnly = false }: StoreListOptions = {},
+  ): AsyncGenerator<readonly Pair[]> {
     const read = readAll(prefix, PAGE_SIZE, { at: revision, keysOnly });
     yield (await this.#explainDenial(read, () => describeUnreadable([{ key: prefix, isPrefix: true }]))).pairs;
   }
 
-  async commit({ conditions, writes }: Transaction): Promise<boolean> {
+  async commit({ conditions, writes }: StoreTransaction): Promise<boolean> {
     const request = { compare: conditions.map(toCompare), success: toOperations(writes, conditions.length) };
     const describe = () => describeUnreadable(conditions) ?? describeUnwritable(writes);
     try {
       return (await this.#explainDenial(rpc<WireTxn>('kv/txn', request, this.#reason), describe)).succeeded === true;
     } catch (error) {
-      if (error instanceof StoreError && error.message.endsWith('key not found')) return false;
+      if (error instanceof ResponseError && error.message.endsWith('key not found')) return false;
       throw error;
     }
   }
@@ -56,7 +66,7 @@ export class ConsoleStore implements Store {
   }
 
   isPermissionDenied(error: unknown): error is Error {
-    return error instanceof StoreError && error.status === 403;
+    return error instanceof ResponseError && error.status === 403;
   }
 
   /** The server's "permission denied" error does not name a key, so `describe` finds it from the user's permissions. */
@@ -68,12 +78,12 @@ export class ConsoleStore implements Store {
       // The permissions may have been revoked since the page loaded.
       if (describe() === undefined) await loadSession();
       const message = describe();
-      throw message === undefined ? error : new StoreError(403, { error: message });
+      throw message === undefined ? error : new ResponseError(403, { error: message });
     }
   }
 }
 
-function describeUnreadable(ranges: readonly Pick<Condition, 'key' | 'isPrefix'>[]): string | undefined {
+function describeUnreadable(ranges: readonly Pick<RevisionCondition, 'key' | 'isPrefix'>[]): string | undefined {
   const denied = ranges.find(({ key, isPrefix }) => !(isPrefix ? mayRead(key) : mayReadKey(key)));
   if (denied === undefined) return undefined;
   return denied.isPrefix
@@ -87,7 +97,7 @@ function describeUnwritable(writes: readonly Write[]): string | undefined {
   return denied && t('Permission denied: cannot write the key {key}', { key: toDisplayText(denied.key) });
 }
 
-function toCompare({ key, isPrefix, operator, modRevision }: Condition): object {
+function toCompare({ key, isPrefix, operator, modRevision }: RevisionCondition): object {
   return {
     key: btoa(key),
     ...(isPrefix && { range_end: btoa(prefixEnd(key)) }),

@@ -1,9 +1,9 @@
 /** Bulk copy, rename, and delete. Each step applies only if its keys have not changed since they were read. */
 import { t } from '../text/text.ts';
 import type { Bytes } from './bytes.ts';
-import type { Call } from './call-commands.ts';
+import type { GatewayCall } from './call-commands.ts';
 import { type Pair, readAll, readKey, readPrefix } from './keys.ts';
-import { rpc, StoreError } from './session.ts';
+import { ResponseError, rpc } from './session.ts';
 import { buildDeleteOp, modRevisionEquals } from './txn-parts.ts';
 
 /** Maximum number of keys that the console reads for a bulk operation. Use rosterctl for an entire store. */
@@ -63,7 +63,7 @@ export async function planMoves(pairs: readonly Pair[], from: Bytes, to: Bytes):
 }
 
 /** If `isRename` is set, the source keys are deleted and the new keys inherit their leases. */
-export function buildMoveCalls(moves: readonly Move[], isRename: boolean): readonly Call[] {
+export function buildMoveCalls(moves: readonly Move[], isRename: boolean): readonly GatewayCall[] {
   return toBatches(moves).map((part) => ({
     path: 'kv/txn',
     request: {
@@ -79,7 +79,7 @@ export function buildMoveCalls(moves: readonly Move[], isRename: boolean): reado
   }));
 }
 
-export function buildDeleteCalls(pairs: readonly Pair[]): readonly Call[] {
+export function buildDeleteCalls(pairs: readonly Pair[]): readonly GatewayCall[] {
   return toBatches(pairs).map((part) => ({
     path: 'kv/txn',
     request: {
@@ -96,7 +96,7 @@ function toBatches<T>(all: readonly T[]): readonly (readonly T[])[] {
 }
 
 /** Stops at the first step whose keys have changed. `reason` is recorded in the history. */
-export async function runSteps(calls: readonly Call[], reason: string): Promise<void> {
+export async function runSteps(calls: readonly GatewayCall[], reason: string): Promise<void> {
   for (const [i, { path, request }] of calls.entries()) {
     const { succeeded } = await rpc<{ succeeded?: boolean }>(path, request, reason);
     if (succeeded === true) continue;
@@ -108,4 +108,4 @@ export async function runSteps(calls: readonly Call[], reason: string): Promise<
   }
 }
 
-const preconditionError = (error: string) => new StoreError(412, { error });
+const preconditionError = (error: string) => new ResponseError(412, { error });

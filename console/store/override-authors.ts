@@ -2,7 +2,7 @@
 import { effect, signal } from '@preact/signals';
 import { findStateRevision } from '../../model/fleet/state-change.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { type Author, readChangeAuthors } from './author.ts';
+import { type ChangeAuthor, readChangeAuthors } from './author.ts';
 import { type Bytes, toText } from './bytes.ts';
 import { type Pair, readKey } from './keys.ts';
 import { mirror } from './overrides.ts';
@@ -11,7 +11,7 @@ import { mirror } from './overrides.ts';
 const AUTHORS_MAX = 1000;
 
 /** Authors known to the store, keyed by `<name>/<id>`. */
-export const overrideAuthors = signal<ReadonlyMap<string, Author>>(new Map());
+export const overrideAuthors = signal<ReadonlyMap<string, ChangeAuthor>>(new Map());
 
 /** Keeps {@link overrideAuthors} current until the returned function is called. */
 export const watchOverrideAuthors = (): (() => void) => effect(() => void readAuthors(mirror.pairs.value));
@@ -38,7 +38,7 @@ async function readAuthors(stored: ReadonlyMap<Bytes, Pair>): Promise<void> {
   const authors = pairs.length === 0 ? [] : await readChangeAuthors(pairs).catch(() => []);
   // Responses can arrive out of order, so ignore stale ones.
   if (mirror.pairs.peek() !== stored) return;
-  const known = pairs.flatMap((pair, i): [string, Author][] => {
+  const known = pairs.flatMap((pair, i): [string, ChangeAuthor][] => {
     const [name, author] = [toText(pair.key.slice(OVERRIDES_PREFIX.length)), authors[i]];
     return name === undefined || author === undefined ? [] : [[name, author]];
   });

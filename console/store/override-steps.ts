@@ -10,15 +10,15 @@ import {
 import { OVERRIDES_PREFIX, type Override, parseOverride, serializeOverride } from '../../model/services/override.ts';
 import { type Bytes, fromText, toLossyText } from './bytes.ts';
 import { type Commands, formatDeleteCommands, formatSaveCommands } from './commands.ts';
-import { Mirror } from './mirror.ts';
+import { PairMirror } from './mirror.ts';
 import { mirror, parseEffectiveOverride } from './overrides.ts';
 import { listReadablePrefixes, mayReadKey, mayWriteKey } from './permissions.ts';
-import { rpc, StoreError } from './session.ts';
+import { ResponseError, rpc } from './session.ts';
 
 /** Keys per request. */
 const PAGE_SIZE = 1000;
 
-const drainRecords = new Mirror(PAGE_SIZE);
+const drainRecords = new PairMirror(PAGE_SIZE);
 
 /** Keeps the records that {@link planDrainRecord} needs current until the returned function is called. */
 export const watchDrainRecords = (): (() => void) => drainRecords.watchPrefixes(listReadablePrefixes(DRAINS_PREFIX));
@@ -77,7 +77,7 @@ export async function applyOverrideSteps(steps: readonly OverrideStep[], reason 
   const writes = steps.filter(({ value, modRevision }) => value !== undefined || modRevision > 0);
   if (writes.length === 0) return;
   const override = parseOverride(steps[0]!.value ?? '{}');
-  if (override instanceof InvalidRecord) throw new StoreError(400, { error: override.reason });
+  if (override instanceof InvalidRecord) throw new ResponseError(400, { error: override.reason });
   const compare = writes.map(({ key, modRevision }) => ({
     key: btoa(key),
     target: 'MOD',
@@ -90,5 +90,5 @@ export async function applyOverrideSteps(steps: readonly OverrideStep[], reason 
       : { request_put: { key: btoa(key), value: btoa(value), ignore_lease: modRevision > 0 } },
   );
   const { succeeded } = await rpc<{ succeeded?: boolean }>('kv/txn', { compare, success }, reason);
-  if (succeeded !== true) throw new StoreError(412, { error: 'the override was modified concurrently; try again' });
+  if (succeeded !== true) throw new ResponseError(412, { error: 'the override was modified concurrently; try again' });
 }

@@ -2,13 +2,13 @@
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, parseOverride } from '../../model/services/override.ts';
 import { type Bytes, toLossyText } from './bytes.ts';
-import { Mirror } from './mirror.ts';
+import { PairMirror } from './mirror.ts';
 import { withRefCount } from './ref-count.ts';
 
 /** Keys per request. */
 const PAGE_SIZE = 1000;
 
-export const mirror = new Mirror(PAGE_SIZE);
+export const mirror = new PairMirror(PAGE_SIZE);
 
 export const watchOverrides = withRefCount(() => mirror.watchReadable([OVERRIDES_PREFIX]));
 

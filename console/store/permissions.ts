@@ -4,7 +4,7 @@ import { type Bytes, prefixEnd } from './bytes.ts';
 import { mayChange, session, type WireKeyRange } from './session.ts';
 
 /** The keys from `from` up to, but not including, `to`. An undefined `to` means unbounded. */
-export interface KeyRange {
+export interface PermissionRange {
   readonly from: Bytes;
   readonly to: Bytes | undefined;
   /** The prefix that matches exactly this range, or undefined if there is none. `''` matches all keys. */
@@ -16,7 +16,7 @@ const getRangeEnd = (prefix: Bytes): Bytes | undefined => {
   return end === '\0' ? undefined : end;
 };
 
-function decodeKeyRange([first, last]: WireKeyRange): KeyRange {
+function decodeKeyRange([first, last]: WireKeyRange): PermissionRange {
   // Keys are never empty, so both '' and '\0' mean the start of the keyspace.
   const from = atob(first) === '\0' ? '' : atob(first);
   const to = last === null ? undefined : atob(last);
@@ -28,7 +28,7 @@ export const readableRanges = computed(() => (session.value?.reads ?? []).map(de
 /** The ranges that the user can write from this console. */
 export const writableRanges = computed(() => (mayChange() ? (session.value?.writes ?? []).map(decodeKeyRange) : []));
 
-const covers = (ranges: readonly KeyRange[], from: Bytes, to: Bytes | undefined): boolean =>
+const covers = (ranges: readonly PermissionRange[], from: Bytes, to: Bytes | undefined): boolean =>
   ranges.some((range) => range.from <= from && (range.to === undefined || (to !== undefined && to <= range.to)));
 
 /** Whether the user can read all keys under `prefix`. */

@@ -1,5 +1,5 @@
 import type { Bytes } from './bytes.ts';
-import { StoreError, send } from './session.ts';
+import { ResponseError, send } from './session.ts';
 
 export interface SearchMatch {
   readonly key: Bytes;
@@ -21,7 +21,7 @@ export interface SearchSummary {
   readonly more: boolean;
 }
 
-/** Streams matches to `onFound` as the server finds them. Rejects with a StoreError on failure. */
+/** Streams matches to `onFound` as the server finds them. Rejects with a ResponseError on failure. */
 export async function search(
   { text, where, isExpression, prefix }: SearchOptions,
   signal: AbortSignal,
@@ -45,7 +45,7 @@ export async function search(
     const found: SearchMatch[] = [];
     for (const line of lines) {
       const entry = JSON.parse(line) as Line;
-      if (entry.error !== undefined) throw new StoreError(response.status, { error: entry.error });
+      if (entry.error !== undefined) throw new ResponseError(response.status, { error: entry.error });
       if (entry.key === undefined) end = { searched: entry.searched ?? 0, more: entry.more === true };
       else found.push({ key: atob(entry.key), value: toExcerpt(entry) });
     }

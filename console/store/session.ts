@@ -34,7 +34,7 @@ export const offline = signal(false);
 export const mayChange = (): boolean => session.value?.readOnly === null;
 
 /** An error response from the server. */
-export class StoreError extends Error {
+export class ResponseError extends Error {
   readonly status: number;
   readonly code: unknown;
   readonly hint: string | undefined;
@@ -80,7 +80,7 @@ function buildHeaders(): Record<string, string> {
   return { 'x-roster-token': token, ...(name !== '' && { 'x-roster-author': encodeURIComponent(name) }) };
 }
 
-/** Sends a request to `path`, relative to the API root. Rejects with a StoreError on an error response. */
+/** Sends a request to `path`, relative to the API root. Rejects with a ResponseError on an error response. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
   const attempt = () => fetch(`api${path}`, { ...init, headers: { ...init.headers, ...buildHeaders() } });
   let response = await attempt();
@@ -98,12 +98,12 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
   throw error;
 }
 
-async function parseErrorResponse(response: Response): Promise<StoreError> {
+async function parseErrorResponse(response: Response): Promise<ResponseError> {
   const text = await response.text();
   try {
-    return new StoreError(response.status, JSON.parse(text) as object);
+    return new ResponseError(response.status, JSON.parse(text) as object);
   } catch {
-    return new StoreError(response.status, { error: text.trim() });
+    return new ResponseError(response.status, { error: text.trim() });
   }
 }
 

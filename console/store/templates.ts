@@ -8,10 +8,10 @@ import {
 } from '../../model/renderer-report.ts';
 import { type Bytes, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
-import { Mirror } from './mirror.ts';
+import { PairMirror } from './mirror.ts';
 import { withRefCount } from './ref-count.ts';
 
-export interface Template {
+export interface TemplateRecord {
   /** The template's key without the common prefix. */
   readonly id: Bytes;
   readonly key: Bytes;
@@ -28,7 +28,7 @@ export interface Template {
 const PAGE_SIZE = 50;
 const ROOT = fromText(PUBLISHED_PREFIX);
 
-export const mirror = new Mirror(PAGE_SIZE);
+export const mirror = new PairMirror(PAGE_SIZE);
 export const templates = computed(() =>
   [...mirror.pairs.value.values()]
     .map(parseTemplate)
@@ -42,19 +42,19 @@ export const templates = computed(() =>
 export const watchTemplates = withRefCount(() => mirror.watchReadable([ROOT]));
 
 /** Returns the destination path, or the resource name if the path is unknown. */
-export function getTemplatePath({ report, resource }: Template): string {
+export function getTemplatePath({ report, resource }: TemplateRecord): string {
   return report?.dest ?? resource;
 }
 
 /** Whether the template reads any key under `prefix`. */
-export function templateReadsPrefix({ report }: Template, prefix: string): boolean {
+export function templateReadsPrefix({ report }: TemplateRecord, prefix: string): boolean {
   return (report?.prefixes ?? []).some((each) => prefix.startsWith(each) || each.startsWith(prefix));
 }
 
 /** Caches parsed templates, so that a change reparses only the affected template. */
-const templateCache = new WeakMap<Pair, Template>();
+const templateCache = new WeakMap<Pair, TemplateRecord>();
 
-function parseTemplate(pair: Pair): Template {
+function parseTemplate(pair: Pair): TemplateRecord {
   const cached = templateCache.get(pair);
   if (cached !== undefined) return cached;
   const { key, value, modRevision } = pair;

@@ -1,9 +1,9 @@
 /** Snapshot download, and prefix import and export. */
 import { type Bytes, toUint8 } from './bytes.ts';
-import type { Call } from './call-commands.ts';
+import type { GatewayCall } from './call-commands.ts';
 import { formatExportFile, parseExportFile } from './export-file.ts';
 import { type Pair, readAll, readPrefix } from './keys.ts';
-import { rpc, StoreError, send } from './session.ts';
+import { ResponseError, rpc, send } from './session.ts';
 
 /** Keys per import batch. By default, the server limits a transaction to 128 operations. */
 const BATCH_SIZE = 100;
@@ -19,14 +19,14 @@ export async function exportPrefix(
 }
 
 /** The changes that an import would make. */
-export interface Plan {
+export interface ImportPlan {
   readonly create: readonly Change[];
   readonly replace: readonly Change[];
   /** Number of keys that already have the imported value. */
   readonly same: number;
 }
 
-export interface Change {
+interface Change {
   readonly key: Bytes;
   readonly value: Bytes;
   /** 0 if the key does not exist. */
@@ -34,7 +34,7 @@ export interface Change {
 }
 
 /** Compares a file with the store. Throws a descriptive Error if the file is invalid. */
-export async function planImport(file: ArrayBuffer): Promise<Plan> {
+export async function planImport(file: ArrayBuffer): Promise<ImportPlan> {
   const entries = parseExportFile(decodeUtf8(file));
   const changes: Change[] = [];
   let same = 0;
@@ -67,9 +67,9 @@ async function readKeys(keys: readonly Bytes[]): Promise<ReadonlyMap<Bytes, Pair
 /**
  * Builds one transaction per {@link BATCH_SIZE} changes. Each applies only if its keys have not changed since planning.
  */
-export function buildImportCalls({ create, replace }: Plan): Call[] {
+export function buildImportCalls({ create, replace }: ImportPlan): GatewayCall[] {
   const changes = [...create, ...replace];
-  const calls: Call[] = [];
+  const calls: GatewayCall[] = [];
   for (let i = 0; i < changes.length; i += BATCH_SIZE) {
     const part = changes.slice(i, i + BATCH_SIZE);
     const request = {
@@ -89,12 +89,12 @@ export function buildImportCalls({ create, replace }: Plan): Call[] {
 }
 
 /** Rejects at the first transaction whose keys have changed. `reason` is recorded in the history. */
-export async function runImport(plan: Plan, reason: string, onWritten: (keys: number) => void): Promise<void> {
+export async function runImport(plan: ImportPlan, reason: string, onWritten: (keys: number) => void): Promise<void> {
   const all = plan.create.length + plan.replace.length;
   for (const [i, { path, request }] of buildImportCalls(plan).entries()) {
     const { succeeded } = await rpc<{ succeeded?: boolean }>(path, request, reason);
     if (succeeded !== true)
-      throw new StoreError(409, { error: 'some keys have changed since the preview; select the file again' });
+      throw new ResponseError(409, { error: 'some keys have changed since the preview; select the file again' });
     onWritten(Math.min((i + 1) * BATCH_SIZE, all));
   }
 }
@@ -112,7 +112,7 @@ export async function readSnapshot(onReceived: (bytes: number) => void): Promise
     rest = lines.pop()!;
     for (const line of lines) {
       const { result, error } = JSON.parse(line) as { result?: { blob?: string }; error?: { message?: string } };
-      if (error !== undefined) throw new StoreError(500, error);
+      if (error !== undefined) throw new ResponseError(500, error);
       const part = toUint8(atob(result?.blob ?? ''));
       parts.push(part as BlobPart);
       bytes += part.length;

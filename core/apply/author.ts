@@ -1,14 +1,14 @@
 /** Derives the author of a change from its log entry. */
-import { type Credentials, formatCredentialName } from '../auth/credentials.ts';
-import { type Author, AuthorKind } from '../wire/history.ts';
+import { type CredentialStore, formatCredentialName } from '../auth/credentials.ts';
+import { AuthorKind, type AuthorRecord } from '../wire/history.ts';
 import type { InternalRequest } from '../wire/stored.ts';
 
 const { UNKNOWN, USER, CLAIMED, LEASE } = AuthorKind.values;
 
 export function resolveAuthor(
   { time_ms = 0, requester, signature }: InternalRequest,
-  credentials: Credentials,
-): Author {
+  credentials: CredentialStore,
+): AuthorRecord {
   const reason = signature?.reason ?? '';
   const automated = signature?.automated ?? false;
   if (requester !== undefined && requester.user !== '' && !signature?.verified) {

@@ -5,7 +5,7 @@
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { Backend, BackendView } from '../mvcc/backend.ts';
-import { Snapshot } from '../raft/messages.ts';
+import { SnapshotMetadata } from '../raft/messages.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { decode, encode } from '../wire/binary.ts';
 
@@ -19,7 +19,7 @@ export interface SnapshotMark {
 }
 
 export function writeSnapshotMark(backend: Backend, { index, term }: SnapshotMark): void {
-  backend.put('meta', SNAPSHOT_MARK_KEY, encode(Snapshot, { index, term }));
+  backend.put('meta', SNAPSHOT_MARK_KEY, encode(SnapshotMetadata, { index, term }));
 }
 
 export function clearSnapshotMark(backend: Backend): void {
@@ -31,7 +31,7 @@ export function readSnapshotMark(backend: Pick<BackendView, 'get'>): SnapshotMar
   const bytes = backend.get('meta', SNAPSHOT_MARK_KEY);
   if (bytes === undefined) return undefined;
   try {
-    const { index, term } = decode(Snapshot, bytes);
+    const { index, term } = decode(SnapshotMetadata, bytes);
     return { index, term };
   } catch (error) {
     if (!(error instanceof RosterError)) throw error;

@@ -8,7 +8,7 @@ import type { StatePoint, StateWriter } from '../machine/machine.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import type { Staging } from '../mvcc/staging.ts';
 import { assert } from '../util/assert.ts';
-import { type OpenState, type RestoredState, restoreState, type State } from './state.ts';
+import { type OpenState, type RestoredPosition, restoreState, type State } from './state.ts';
 import { ViewReader } from './state-reader.ts';
 import { StagedWriter } from './state-writer.ts';
 
@@ -19,7 +19,7 @@ export interface SnapshotsOptions {
   /** Received bytes per commit. */
   commitBytes: number;
   /** Called once `state` has been adopted and is the active state. */
-  onInstalled: (state: State, restored: RestoredState) => void;
+  onInstalled: (state: State, restored: RestoredPosition) => void;
   /** Called when {@link Snapshots.work} has more work to do. */
   onWork: () => void;
 }
@@ -27,7 +27,7 @@ export interface SnapshotsOptions {
 /** A received, durable state that is being loaded into memory. */
 interface Installation {
   readonly state: State;
-  readonly steps: Generator<number, RestoredState>;
+  readonly steps: Generator<number, RestoredPosition>;
   readonly done: (error?: Error) => void;
 }
 
@@ -128,7 +128,7 @@ export class Snapshots {
     done(error);
   }
 
-  #replaceState(state: State, restored: RestoredState): void {
+  #replaceState(state: State, restored: RestoredPosition): void {
     const old = this.#backend;
     this.#backend = state.backend;
     this.#options.onInstalled(state, restored);

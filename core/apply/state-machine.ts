@@ -86,7 +86,7 @@ import { executeBoundedRange, executeRange } from './range.ts';
 import { RangeReader } from './range-reader.ts';
 import { clearSnapshotMark, type SnapshotMark } from './snapshot-mark.ts';
 import { Snapshots } from './snapshots.ts';
-import { type OpenState, type RestoredState, restoreState, type State } from './state.ts';
+import { type OpenState, type RestoredPosition, restoreState, type State } from './state.ts';
 import type { ViewReader } from './state-reader.ts';
 import { applyTxn, readTxn } from './txn.ts';
 
@@ -441,7 +441,7 @@ export class StateMachine implements Machine {
   }
 
   /** Activates a restored state, resuming after the entry recorded in its backend. */
-  #activate({ applied, pending }: RestoredState): void {
+  #activate({ applied, pending }: RestoredPosition): void {
     this.#applied = applied;
     this.#recordedIndex = applied.index;
     this.#setAgreedVersion(applied.release);
@@ -454,7 +454,7 @@ export class StateMachine implements Machine {
     this.#compaction.resume();
   }
 
-  #replaceState(state: State, restored: RestoredState): void {
+  #replaceState(state: State, restored: RestoredPosition): void {
     assert(restored.applied.index > this.#applied.index, 'a snapshot never takes the state back');
     assert(!this.lessor.primary, 'a leader installs no snapshot');
     this.#state = state;

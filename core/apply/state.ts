@@ -25,7 +25,7 @@ export interface State {
 export type OpenState = (backend: Backend) => State;
 
 /** The position of a restored state in the log. */
-export interface RestoredState {
+export interface RestoredPosition {
   readonly applied: AppliedState;
   /** Set if the state came from a snapshot and the log might not have been reset to it yet. */
   readonly pending: SnapshotMark | undefined;
@@ -35,7 +35,7 @@ export interface RestoredState {
  * Loads the state from its backend, a few milliseconds per step, and yields the number of rows read in the current
  * bucket. Throws a DATA_LOSS RosterError if the data is inconsistent.
  */
-export function* restoreState(state: State): Generator<number, RestoredState> {
+export function* restoreState(state: State): Generator<number, RestoredPosition> {
   try {
     return yield* restoreAll(state);
   } catch (error) {
@@ -44,7 +44,7 @@ export function* restoreState(state: State): Generator<number, RestoredState> {
   }
 }
 
-function* restoreAll({ backend, lessor, store }: State): Generator<number, RestoredState> {
+function* restoreAll({ backend, lessor, store }: State): Generator<number, RestoredPosition> {
   // Restore leases first, because keys are attached to them.
   yield* lessor.restore();
   yield* store.restore();

@@ -81,7 +81,7 @@ function selectBranch(reader: KvReader, txn: TxnRequest): Branch {
 // ---- validating
 
 /** Lookup of existing leases. */
-export interface LeaseLookup {
+interface LeaseLookup {
   has(id: bigint): boolean;
 }
 

@@ -8,7 +8,7 @@ import { BACKEND_KEY_BYTES_MAX, type Backend } from '../mvcc/backend.ts';
 import { type ByteString, utf8Length } from '../util/bytes.ts';
 import type { Permission, Role, User } from '../wire/messages.ts';
 import type { UserCredentials } from '../wire/stored.ts';
-import { Credentials } from './credentials.ts';
+import { CredentialStore } from './credentials.ts';
 import { LoginTokens } from './login-tokens.ts';
 import { Permit, ROOT_ROLE } from './permit.ts';
 import { toKeyRange } from './ranges.ts';
@@ -38,7 +38,7 @@ export class AuthStore {
    */
   onChange: (() => void) | undefined;
   readonly tokens: LoginTokens;
-  readonly credentials: Credentials;
+  readonly credentials: CredentialStore;
   #backend: Backend;
   #enabled = false;
   #revision = 1;
@@ -52,7 +52,7 @@ export class AuthStore {
   constructor(backend: Backend) {
     this.#backend = backend;
     this.tokens = new LoginTokens(backend);
-    this.credentials = new Credentials(backend);
+    this.credentials = new CredentialStore(backend);
   }
 
   /**

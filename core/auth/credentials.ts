@@ -14,7 +14,7 @@ export const CREDENTIALS_MIN_VERSION = '0.4.0';
 /** Starts the key of every row that this module keeps in the `auth` bucket. */
 export const CREDENTIAL_ROW_PREFIX: ByteString = 'credential/';
 
-export class Credentials {
+export class CredentialStore {
   /** Called when a credential is revoked or deleted. Must not write to the store. */
   onEnd: ((hash: ByteString) => void) | undefined;
   /** Called after a certificate is revoked, and after a snapshot replaces the state. */

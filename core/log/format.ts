@@ -6,7 +6,7 @@
  * write torn by a crash is detected as a whole.
  */
 import type { Crc32 } from '../util/crc32.ts';
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 
 /** Stored in every segment. A log with a higher version was written by a newer Roster and is left untouched. */
 export const FORMAT_VERSION = 1;
@@ -230,7 +230,7 @@ export function encodeFrameState(view: DataView, state: FrameState): void {
 }
 
 /** Writes the header and data of `entry` at `at`; the buffer must have room. Returns the offset after the entry. */
-export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry: Entry): number {
+export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry: LogEntry): number {
   view.setUint32(at, entry.data.length, true);
   view.setUint32(at + 4, entry.type, true);
   writeUint64(view, at + 8, entry.index);
@@ -243,11 +243,11 @@ export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry
  * Decodes a payload whose checksum is valid. The entries are views into the payload. Returns undefined if the content
  * is malformed, which a disk error cannot cause.
  */
-export function decodePayload(payload: Uint8Array): { state: FrameState; entries: Entry[] } | undefined {
+export function decodePayload(payload: Uint8Array): { state: FrameState; entries: LogEntry[] } | undefined {
   const view = toDataView(payload);
   const hardState = { term: readUint64(view, 0), vote: view.getBigUint64(8, true), commit: readUint64(view, 16) };
   const state = { hardState, prevIndex: readUint64(view, 24), prevTerm: readUint64(view, 32) };
-  const entries: Entry[] = [];
+  const entries: LogEntry[] = [];
   let at = FRAME_BYTES_MIN - FRAME_HEADER_BYTES;
   while (at < payload.length) {
     const start = at + ENTRY_HEADER_BYTES;

@@ -3,7 +3,7 @@
  */
 import { assert } from '../util/assert.ts';
 import type { Crc32 } from '../util/crc32.ts';
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 import type { Done } from './disk.ts';
 import {
   alignFrame,
@@ -22,7 +22,7 @@ const INITIAL_BYTES = 64 * 1024;
 export const FRAME_KEEP_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The size of `entries` in a frame. */
-export function measureEntries(entries: readonly Entry[]): number {
+export function measureEntries(entries: readonly LogEntry[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += ENTRY_HEADER_BYTES + entry.data.length;
   return bytes;
@@ -105,7 +105,7 @@ export class Frame {
   }
 
   /** Adds an entry. Call {@link reserve} first. */
-  add(entry: Entry): void {
+  add(entry: LogEntry): void {
     this.#length = encodeEntry(this.#bytes, this.#view, this.#length, entry);
     this.entryCount++;
     if (entry.index > this.indexMax) this.indexMax = entry.index;

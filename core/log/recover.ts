@@ -4,7 +4,7 @@
  * lost data that it reported as durable, and truncating the log there would silently drop acknowledged entries.
  */
 import { AssertionError } from '../util/assert.ts';
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 import { createLogDamage, type LogDamage } from './damage.ts';
 import type { LogDisk } from './disk.ts';
 import {
@@ -53,7 +53,7 @@ export interface EmptyLog {
 }
 
 /** Where and how the log ends, for {@link openWal}. */
-export interface LogTail {
+interface LogTail {
   /** Offset of the next frame in the last segment: right after the last frame, overwriting the seal if there is one. */
   readonly offset: number;
   readonly sequence: number;
@@ -69,7 +69,7 @@ export interface RecoveryResult {
   readonly kind: 'recovered';
   readonly identity: WalIdentity;
   /** From firstIndex to lastIndex; empty when lastIndex is firstIndex - 1. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly LogEntry[];
   readonly firstIndex: number;
   /** Index and term of the entry before firstIndex; 0 and 0 at the start of the log. */
   readonly prevIndex: number;

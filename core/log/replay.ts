@@ -1,5 +1,5 @@
 /** Rebuilds the Raft log from its frames. Later entries replace earlier ones with the same index. */
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 import { decodePayload, type FrameHeader, FrameKind } from './format.ts';
 
 export class Replay {
@@ -10,7 +10,7 @@ export class Replay {
   prevIndex = 0;
   prevTerm = 0;
   /** The entries from prevIndex + 1 onward. */
-  readonly entries: Entry[] = [];
+  readonly entries: LogEntry[] = [];
   /** The highest index in the last replayed frame; 0 if it had no entries. */
   frameIndexMax = 0;
   #started = false;

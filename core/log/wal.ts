@@ -5,7 +5,7 @@
  */
 import type { RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 import type { Done, LogDisk } from './disk.ts';
 import {
   computeFrameSeed,
@@ -137,7 +137,7 @@ export class Wal {
    * error, this append and all earlier appends are durable. An error means that the disk has failed: nothing more will
    * become durable, and the process must stop. `done` is called synchronously only if the disk has already failed.
    */
-  append(entries: readonly Entry[], hardState: HardState | undefined, done: Done): void {
+  append(entries: readonly LogEntry[], hardState: HardState | undefined, done: Done): void {
     assert(this.#closeCallback === undefined && !this.#closed, 'log: append after close');
     if (this.#failure !== undefined) {
       done(this.#failure);
@@ -229,7 +229,7 @@ export class Wal {
     return frame;
   }
 
-  #addEntries(frame: Frame, entries: readonly Entry[], bytes: number): void {
+  #addEntries(frame: Frame, entries: readonly LogEntry[], bytes: number): void {
     const first = entries[0];
     if (first === undefined) return;
     const terms = this.#terms;

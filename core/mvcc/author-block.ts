@@ -5,7 +5,7 @@
 import { RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
 import { createDefaultMessage, decode, encode } from '../wire/binary.ts';
-import { type Author, TIME_MS_MAX } from '../wire/history.ts';
+import { type AuthorRecord, TIME_MS_MAX } from '../wire/history.ts';
 import { StoredAuthors, type StoredNote } from '../wire/stored.ts';
 
 /** Small enough that an offset within a block encodes as one byte. */
@@ -72,7 +72,7 @@ export class AuthorBlock {
   }
 
   /** `isMultiKey` is true if the revision changed more than one key. */
-  add(revision: number, author: Author, isMultiKey: boolean): void {
+  add(revision: number, author: AuthorRecord, isMultiKey: boolean): void {
     const offset = revision - this.#firstRevision;
     assert(offset >= 0 && offset < BLOCK_REVISIONS, 'a revision belongs to one block');
     this.#truncateFrom(offset);
@@ -94,7 +94,7 @@ export class AuthorBlock {
     }
   }
 
-  find(revision: number): Author | undefined {
+  find(revision: number): AuthorRecord | undefined {
     const at = this.#indexOf(revision);
     if (at < 0) return undefined;
     return { time_ms: this.#timesMs[at]!, ...this.#notes[toNoteIndex(this.#marks[at]!)]! };

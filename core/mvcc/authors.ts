@@ -5,7 +5,7 @@
  * author may outlive its revision, but an author is never attributed to the wrong revision.
  */
 import { type ByteString, toByteString } from '../util/bytes.ts';
-import type { Author } from '../wire/history.ts';
+import type { AuthorRecord } from '../wire/history.ts';
 import { AuthorBlock, BLOCK_REVISIONS, toBlockNumber } from './author-block.ts';
 import type { Backend } from './backend.ts';
 import { revisionKey, tryDecodeRevision } from './revision.ts';
@@ -68,7 +68,7 @@ export class Authors {
   }
 
   /** `isMultiKey` is true if the revision changed more than one key. */
-  add(revision: number, author: Author, isMultiKey: boolean): void {
+  add(revision: number, author: AuthorRecord, isMultiKey: boolean): void {
     const number = toBlockNumber(revision);
     if (this.#newestBlock?.number !== number) {
       this.#store(this.#newestBlock);
@@ -78,7 +78,7 @@ export class Authors {
   }
 
   /** Returns undefined if the author is unknown. */
-  find(revision: number): Author | undefined {
+  find(revision: number): AuthorRecord | undefined {
     const number = toBlockNumber(revision);
     const block = this.#open(number);
     if (block !== undefined) this.#lastReadBlock = block;

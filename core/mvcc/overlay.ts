@@ -8,18 +8,21 @@ import type { ByteString } from '../util/bytes.ts';
 import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket } from './backend.ts';
 
 /** The new value of a key; null if deleted. */
-export type Row = Uint8Array | null;
+export type PendingRow = Uint8Array | null;
 
 /** The writes between two commits. */
-export class Generation {
-  readonly rows: Readonly<Record<Bucket, BTree<Row>>>;
+export class WriteGeneration {
+  readonly rows: Readonly<Record<Bucket, BTree<PendingRow>>>;
   /** Number of put and delete calls, for pendingWrites. A key written twice counts twice. */
   writes = 0;
   /** Total size of the written keys and values. */
   bytes = 0;
 
   constructor() {
-    this.rows = Object.fromEntries(BUCKETS.map((bucket) => [bucket, new BTree<Row>()])) as Record<Bucket, BTree<Row>>;
+    this.rows = Object.fromEntries(BUCKETS.map((bucket) => [bucket, new BTree<PendingRow>()])) as Record<
+      Bucket,
+      BTree<PendingRow>
+    >;
   }
 }
 
@@ -27,13 +30,13 @@ export class Generation {
 export interface RowSource {
   /** The current key; `undefined` past the last one. */
   readonly key: ByteString | undefined;
-  readonly value: Row;
+  readonly value: PendingRow;
   advance(): void;
 }
 
 export class Overlay {
   /** Oldest first. The last generation receives new writes. */
-  readonly #generations: Generation[] = [new Generation()];
+  readonly #generations: WriteGeneration[] = [new WriteGeneration()];
 
   get pendingWrites(): number {
     return this.#activeGeneration.writes;
@@ -47,7 +50,7 @@ export class Overlay {
   }
 
   /** Returns the newest row for `key`, or `undefined` if it must be read from disk. */
-  get(bucket: Bucket, key: ByteString): Row | undefined {
+  get(bucket: Bucket, key: ByteString): PendingRow | undefined {
     for (let i = this.#generations.length - 1; i >= 0; i--) {
       const tree = this.#generations[i]!.rows[bucket];
       if (tree.size === 0) continue;
@@ -57,7 +60,7 @@ export class Overlay {
     return undefined;
   }
 
-  set(bucket: Bucket, key: ByteString, row: Row): void {
+  set(bucket: Bucket, key: ByteString, row: PendingRow): void {
     assert(key.length > 0 && key.length <= BACKEND_KEY_BYTES_MAX, 'a backend key has 1 to BACKEND_KEY_BYTES_MAX bytes');
     const generation = this.#activeGeneration;
     generation.rows[bucket].set(key, row);
@@ -66,14 +69,14 @@ export class Overlay {
   }
 
   /** Closes the current generation and returns it. It stays visible until it is dropped. */
-  seal(): Generation {
+  seal(): WriteGeneration {
     const sealed = this.#activeGeneration;
-    this.#generations.push(new Generation());
+    this.#generations.push(new WriteGeneration());
     return sealed;
   }
 
   /** Drops the oldest generation once it is on disk. */
-  drop(generation: Generation): void {
+  drop(generation: WriteGeneration): void {
     assert(this.#generations.length > 1 && this.#generations[0] === generation, 'generations are dropped in order');
     this.#generations.shift();
   }
@@ -97,7 +100,7 @@ export class Overlay {
     const sources: RowSource[] = [];
     for (let i = this.#generations.length - 1; i >= 0; i--) {
       const tree = this.#generations[i]!.rows[bucket];
-      if (tree.size > 0) sources.push(tree.cursor(from) satisfies BTreeCursor<Row>);
+      if (tree.size > 0) sources.push(tree.cursor(from) satisfies BTreeCursor<PendingRow>);
     }
     sources.push(base);
     for (;;) {
@@ -111,7 +114,7 @@ export class Overlay {
     }
   }
 
-  get #activeGeneration(): Generation {
+  get #activeGeneration(): WriteGeneration {
     return this.#generations[this.#generations.length - 1]!;
   }
 }

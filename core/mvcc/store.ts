@@ -4,7 +4,7 @@
  */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
-import type { Author } from '../wire/history.ts';
+import type { AuthorRecord } from '../wire/history.ts';
 import type { Event, KeyValue } from '../wire/messages.ts';
 import { Authors } from './authors.ts';
 import type { Backend } from './backend.ts';
@@ -36,7 +36,7 @@ import { type ChangesQuery, NewestChanges } from './newest-changes.ts';
 import { decodePair, Pairs } from './pairs.ts';
 import { measureSlice, type ReadView, readEncodedSlice, readMeta, readRange, readSlice } from './reader.ts';
 import { restoreIndex } from './restore.ts';
-import { Writer } from './writer.ts';
+import { RevisionWriter } from './writer.ts';
 
 /** The revision of an empty store. */
 export const FIRST_REVISION = 1;
@@ -143,7 +143,7 @@ export class MvccStore implements KvStore {
   write(): KvWriter {
     this.#assertIdle();
     this.#writing = true;
-    return new Writer({
+    return new RevisionWriter({
       view: this.#view,
       leases: this.#leases,
       wantEvents: this.#onRevision !== undefined,
@@ -152,7 +152,7 @@ export class MvccStore implements KvStore {
   }
 
   /** Records the author of the newest revision. Call once, right after the revision is written. */
-  recordAuthor(author: Author): void {
+  recordAuthor(author: AuthorRecord): void {
     this.#assertIdle();
     this.authors.add(this.#revision, author, this.#lastChangeCount > 1);
   }

@@ -21,7 +21,7 @@ export interface WriterContext {
   ended(puts: number, deletes: number, putBytes: number, events: Event[]): void;
 }
 
-export class Writer implements KvWriter {
+export class RevisionWriter implements KvWriter {
   readonly #context: WriterContext;
   /** The main revision of all changes. */
   readonly #mainRevision: number;

@@ -8,7 +8,7 @@ import { decodeConfChange } from '../raft/conf-change.ts';
 import type { Raft } from '../raft/raft.ts';
 import { assert } from '../util/assert.ts';
 import { decode } from '../wire/binary.ts';
-import { type Entry, EntryType, InternalRequest, MemberChange } from '../wire/stored.ts';
+import { EntryType, InternalRequest, type LogEntry, MemberChange } from '../wire/stored.ts';
 import type { Forwards } from './forwards.ts';
 import { completeProposal, type Proposal, type Proposals } from './proposals.ts';
 
@@ -40,7 +40,7 @@ export class Applier {
     this.#forwards = forwards;
   }
 
-  applyBatch(entries: readonly Entry[]): AppliedBatch {
+  applyBatch(entries: readonly LogEntry[]): AppliedBatch {
     const completions: Completion[] = [];
     const removed: bigint[] = [];
     let failure: RosterError | undefined;
@@ -65,7 +65,11 @@ export class Applier {
     return { respond: respondAll, removed, failure };
   }
 
-  #applyRequest(entry: Entry, localProposal: Proposal | undefined, completions: Completion[]): RosterError | undefined {
+  #applyRequest(
+    entry: LogEntry,
+    localProposal: Proposal | undefined,
+    completions: Completion[],
+  ): RosterError | undefined {
     const { index, term } = entry;
     const request = localProposal === undefined ? tryDecodeEntry(entry, decodeRequest) : localProposal.request;
     if (request instanceof RosterError) return request;
@@ -79,7 +83,7 @@ export class Applier {
   }
 
   #applyConfChange(
-    entry: Entry,
+    entry: LogEntry,
     localProposal: Proposal | undefined,
     completions: Completion[],
     removed: bigint[],
@@ -101,11 +105,11 @@ export class Applier {
 }
 
 /** Decodes the request in an entry that this process did not propose. Returns `undefined` for an empty entry. */
-function decodeRequest(entry: Entry): InternalRequest | undefined {
+function decodeRequest(entry: LogEntry): InternalRequest | undefined {
   return entry.data.length === 0 ? undefined : decode(InternalRequest, entry.data);
 }
 
-function tryDecodeEntry<T>(entry: Entry, read: (entry: Entry) => T): T | RosterError {
+function tryDecodeEntry<T>(entry: LogEntry, read: (entry: LogEntry) => T): T | RosterError {
   try {
     return read(entry);
   } catch (error) {

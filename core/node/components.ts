@@ -15,7 +15,7 @@ import { LogWriter } from './log-writer.ts';
 import { MemberActivity } from './member-activity.ts';
 import { MemberChanges } from './member-changes.ts';
 import { MessageDispatcher } from './message-dispatcher.ts';
-import { Outbox } from './outbox.ts';
+import { PeerOutbox } from './outbox.ts';
 import { Proposals } from './proposals.ts';
 import { Proposer } from './proposer.ts';
 import { buildRaftConfig } from './raft-config.ts';
@@ -24,7 +24,7 @@ import { RemoteLeader } from './remote-leader.ts';
 import { Requests } from './requests.ts';
 import { NodeShutdown } from './shutdown.ts';
 import { SnapshotTransfers } from './snapshot-transfers.ts';
-import { Turn } from './turn.ts';
+import { ProcessingTurn } from './turn.ts';
 import { TurnScheduler } from './turn-scheduler.ts';
 
 /** The components that {@link Node} calls directly. */
@@ -41,7 +41,7 @@ export interface NodeComponents {
   readonly activity: MemberActivity;
   readonly role: LeaderRole;
   readonly transfers: LeadershipTransfers;
-  readonly post: Outbox;
+  readonly post: PeerOutbox;
   readonly leader: RemoteLeader;
   readonly followerRequests: FollowerRequests;
   readonly snapshots: SnapshotTransfers;
@@ -62,7 +62,7 @@ export function createNodeComponents(config: NodeConfig, deps: NodeDeps, recover
   const { life, turns, raft, proposals, commits } = components;
   life.onFailed = (error, contradiction) => ending.onFailure(error, contradiction);
   commits.onDone = () => ending.advance();
-  turns.work = new Turn({
+  turns.work = new ProcessingTurn({
     ...components,
     nodeDeps: deps,
     writer,
@@ -141,7 +141,7 @@ function createForwarding(
     linearizableRead: (done) => state.requests.linearizableRead(done),
     isTrackingLeases: () => role.isLeader,
   });
-  const post = new Outbox(id, world.transport);
+  const post = new PeerOutbox(id, world.transport);
   const leader = new RemoteLeader({ ...state, id, limits, post });
   const followerRequests = new FollowerRequests({ ...state, id, leases, post });
   return { ...state, role, leases, post, leader, followerRequests };

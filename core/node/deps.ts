@@ -7,7 +7,7 @@ import type { Machine } from '../machine/machine.ts';
 import type { RaftPrng } from '../raft/config.ts';
 import type { Inconsistency } from '../raft/inconsistency.ts';
 import type { Crc32 } from '../util/crc32.ts';
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 import type { PeerMessage } from './peer-message.ts';
 
 /** The write-ahead log as used by the node (core/log/wal.ts). */
@@ -16,7 +16,7 @@ export interface NodeWal {
    * Performs one durable write: first the entries, which replace the log from entries[0].index onward, then the hard
    * state. Calls complete in order, and `done` is never called synchronously. Errors are fatal.
    */
-  append(entries: readonly Entry[], hardState: HardState | undefined, done: (error?: Error) => void): void;
+  append(entries: readonly LogEntry[], hardState: HardState | undefined, done: (error?: Error) => void): void;
   /**
    * Drops the whole log and continues after entry `index` of `term`, the last entry covered by an installed snapshot.
    * Completes in order with `append`.
@@ -37,7 +37,7 @@ export interface RecoveredLog {
   /** Index and term of the entry preceding the first one; both 0 at the beginning of the log. */
   prevIndex: number;
   prevTerm: number;
-  entries: readonly Entry[];
+  entries: readonly LogEntry[];
 }
 
 /**

@@ -9,9 +9,9 @@ import { InternalRequest } from '../wire/stored.ts';
 import { ForwardInbox } from './forward-inbox.ts';
 import type { LeaseOperations } from './lease-operations.ts';
 import type { MemberChanges } from './member-changes.ts';
-import type { Outbox } from './outbox.ts';
+import type { PeerOutbox } from './outbox.ts';
 import { toPeerError } from './peer-error.ts';
-import type { Forward, LeaderQuery, LeaderResponse } from './peer-message.ts';
+import type { Forward, LeaderQuery, LeaderQueryResponse } from './peer-message.ts';
 import { NO_DEADLINE_TICK, type Proposal, type Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { Requests } from './requests.ts';
@@ -24,7 +24,7 @@ export interface FollowerRequestsDeps {
   readonly reads: Reads;
   readonly leases: LeaseOperations;
   readonly requests: Requests;
-  readonly post: Outbox;
+  readonly post: PeerOutbox;
 }
 
 export class FollowerRequests {
@@ -130,7 +130,7 @@ export class FollowerRequests {
 
   /** Handles a query from another member. */
   handleQuery(from: bigint, query: LeaderQuery): void {
-    const reply = (response: Omit<LeaderResponse, 'number'>) =>
+    const reply = (response: Omit<LeaderQueryResponse, 'number'>) =>
       this.#deps.post.send([
         { from: this.#deps.id, to: from, answer: { number: query.number, ...response }, snapshot: 0n },
       ]);

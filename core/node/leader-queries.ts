@@ -5,7 +5,7 @@
 import { type RosterError, rosterError } from '../errors.ts';
 import { NO_NODE } from '../raft/config.ts';
 import { fromPeerError } from './peer-error.ts';
-import type { LeaderQuery, LeaderResponse } from './peer-message.ts';
+import type { LeaderQuery, LeaderQueryResponse } from './peer-message.ts';
 
 /** Ticks before a query with no response is resent. */
 const RESEND_TICKS = 3;
@@ -13,7 +13,7 @@ const RESEND_TICKS = 3;
 /** Errors from a member that is not the leader or is shutting down. The query is retried on the next leader. */
 const RETRYABLE_CODES: ReadonlySet<string> = new Set(['NotLeader', 'NoLeader', 'LeaderChanged', 'Stopped']);
 
-export type QueryCallback = (response: LeaderResponse | RosterError) => void;
+export type QueryCallback = (response: LeaderQueryResponse | RosterError) => void;
 
 interface PendingQuery {
   readonly ask: LeaderQuery;
@@ -73,7 +73,7 @@ export class LeaderQueries {
    * Handles a response. If the responder is not the leader, the query is resent a few ticks later, or immediately if
    * there is a new leader.
    */
-  handleResponse(response: LeaderResponse): void {
+  handleResponse(response: LeaderQueryResponse): void {
     const pending = this.#pending.get(response.number);
     if (pending === undefined) return;
     const error = response.error === undefined ? undefined : fromPeerError(response.error);

@@ -6,7 +6,7 @@ import type { NodeConfig } from './deps.ts';
 /**
  * `stopping`: accepted requests are draining. `closing`: no requests are pending, and the state is being made durable.
  */
-export type Phase = 'new' | 'running' | 'stopping' | 'closing' | 'stopped' | 'failed';
+type Phase = 'new' | 'running' | 'stopping' | 'closing' | 'stopped' | 'failed';
 
 export class NodeLifecycle {
   phase: Phase = 'new';

@@ -1,5 +1,5 @@
 /** Sends Raft messages, prioritizing those that a member is waiting for. */
-import { type Message, MessageType } from '../raft/messages.ts';
+import { type Message, RaftMessageType } from '../raft/messages.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { Transport } from './deps.ts';
 import type { FollowerRequests } from './follower-requests.ts';
@@ -32,7 +32,7 @@ export class MessageDispatcher {
     const deferred: PeerMessage[] = [];
     const awaited = own.role === 'leader' ? followerRequests.takeWaitingMembers(committed) : [];
     for (const raft of messages) {
-      if (raft.type === MessageType.values.SNAPSHOT) snapshots.offer(raft);
+      if (raft.type === RaftMessageType.values.SNAPSHOT) snapshots.offer(raft);
       else {
         const list = awaited.includes(raft.to) ? urgent : raft.quiet ? deferred : normal;
         list.push({ from: raft.from, to: raft.to, raft, snapshot: 0n });

@@ -19,7 +19,7 @@ import type { ProposalCallback } from './proposals.ts';
 import type { ReadCallback } from './reads.ts';
 import type { SnapshotCounts } from './snapshot-transfers.ts';
 
-export interface NodeStatus {
+export interface RaftNodeStatus {
   id: bigint;
   /** 0n while no leader is known. */
   leader: bigint;
@@ -50,7 +50,7 @@ export class Node {
     return this.#components.raft.term;
   }
 
-  status(): NodeStatus {
+  status(): RaftNodeStatus {
     const { raft } = this.#components;
     return {
       id: this.id,

@@ -5,7 +5,7 @@
 import type { Transport } from './deps.ts';
 import type { PeerMessage } from './peer-message.ts';
 
-export class Outbox {
+export class PeerOutbox {
   /** Receives messages addressed to this member. */
   onLoopback: ((message: PeerMessage) => void) | undefined;
   readonly #id: bigint;

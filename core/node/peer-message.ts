@@ -69,7 +69,7 @@ export const LeaderQuery = message('roster.Ask', {
 export type LeaderQuery = Decoded<typeof LeaderQuery>;
 
 /** The response to a LeaderQuery. `error` is NotLeader if the query must be sent to another member. */
-export const LeaderResponse = message('roster.Answer', {
+export const LeaderQueryResponse = message('roster.Answer', {
   number: uint64(1),
   error: oneof(
     'answer',
@@ -83,7 +83,7 @@ export const LeaderResponse = message('roster.Answer', {
     sub(5, () => LeaseTimeToLiveResponse),
   ),
 });
-export type LeaderResponse = Decoded<typeof LeaderResponse>;
+export type LeaderQueryResponse = Decoded<typeof LeaderQueryResponse>;
 
 /** Requests the next rows of an offered snapshot. The response is a window of chunks. */
 export const ChunkRequest = message('roster.ChunkRequest', {
@@ -137,7 +137,7 @@ export const PeerMessage = message('roster.PeerMessage', {
   ),
   answer: oneof(
     'part',
-    sub(7, () => LeaderResponse),
+    sub(7, () => LeaderQueryResponse),
   ),
   chunk_request: oneof(
     'part',

@@ -12,7 +12,7 @@ import { LeaderQueries } from './leader-queries.ts';
 import type { RenewCallback, TimeToLiveDone } from './lease-operations.ts';
 import type { NodeLifecycle } from './lifecycle.ts';
 import type { MemberChanges } from './member-changes.ts';
-import type { Outbox } from './outbox.ts';
+import type { PeerOutbox } from './outbox.ts';
 import type { Forward, LeaderQuery, PeerMessage } from './peer-message.ts';
 import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
@@ -29,7 +29,7 @@ export interface RemoteLeaderDeps {
   readonly proposals: Proposals;
   readonly changes: MemberChanges;
   readonly reads: Reads;
-  readonly post: Outbox;
+  readonly post: PeerOutbox;
 }
 
 export class RemoteLeader {
@@ -41,7 +41,7 @@ export class RemoteLeader {
   readonly #memberChanges: MemberChanges;
   readonly #reads: Reads;
   readonly #ids: IdGenerator;
-  readonly #outbox: Outbox;
+  readonly #outbox: PeerOutbox;
   readonly #timeoutTicks: number;
   #tick = 0;
 

@@ -5,7 +5,7 @@
  */
 
 import type { StateReader, StateWriter } from '../machine/machine.ts';
-import { type Message, MessageType } from '../raft/messages.ts';
+import { type Message, RaftMessageType } from '../raft/messages.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { NodeConfig, NodeDeps } from './deps.ts';
 import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';
@@ -75,7 +75,7 @@ export class SnapshotTransfers {
    */
   step(message: Message, snapshotId: bigint): void {
     const { snapshot, type, term } = message;
-    if (type !== MessageType.values.SNAPSHOT || snapshot === undefined) {
+    if (type !== RaftMessageType.values.SNAPSHOT || snapshot === undefined) {
       this.#raft.step(message);
       return;
     }

@@ -3,7 +3,7 @@
  * batch of entries. Raft withholds each message until the state it depends on is durable.
  */
 import type { Raft } from '../raft/raft.ts';
-import type { Entry } from '../wire/stored.ts';
+import type { LogEntry } from '../wire/stored.ts';
 import type { Applier } from './applier.ts';
 import type { BackendCommits } from './backend-commits.ts';
 import type { NodeDeps } from './deps.ts';
@@ -41,7 +41,7 @@ export interface TurnDeps {
   readonly shutdown: NodeShutdown;
 }
 
-export class Turn implements TurnWork {
+export class ProcessingTurn implements TurnWork {
   readonly #deps: TurnDeps;
 
   constructor(deps: TurnDeps) {
@@ -83,7 +83,7 @@ export class Turn implements TurnWork {
     return ready.committedEntries.length > 0;
   }
 
-  #apply(entries: readonly Entry[]): void {
+  #apply(entries: readonly LogEntry[]): void {
     const { nodeDeps, life, raft, applier, commits, idleWork, role } = this.#deps;
     const { observer } = nodeDeps;
     observer?.applying(entries.at(-1)!.index);

@@ -7,7 +7,7 @@ import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
 import { decode } from '../wire/binary.ts';
 import { bytes, type Decoded, type EnumType, enumeration, message, repeated, sub, uint64 } from '../wire/schema.ts';
-import { type Entry, EntryType } from '../wire/stored.ts';
+import { EntryType, type LogEntry } from '../wire/stored.ts';
 import { NO_NODE } from './config.ts';
 import type { ConfState } from './messages.ts';
 
@@ -54,7 +54,7 @@ export const LEAVE_JOINT: ConfChange = {
  * Decodes a CONF_CHANGE entry. Throws a RosterError if decoding fails, for example because a newer version wrote the
  * entry.
  */
-export function decodeConfChange(entry: Entry): ConfChange {
+export function decodeConfChange(entry: LogEntry): ConfChange {
   assert(entry.type === EntryType.values.CONF_CHANGE, 'raft: the entry is not a configuration change');
   return decode(ConfChange, entry.data);
 }
@@ -105,7 +105,7 @@ export function computeNextConf(conf: ConfState, change: ConfChange): ConfState 
 }
 
 /** Returns the configuration after `entry`, which a leader appended while `conf` was active. */
-export function applyConfEntry(conf: ConfState, entry: Entry): ConfState {
+export function applyConfEntry(conf: ConfState, entry: LogEntry): ConfState {
   const next = computeNextConf(conf, decodeConfChange(entry));
   // The leader has validated the change against the same configuration: only one change is pending at a time.
   assert(!(next instanceof RosterError), 'raft: the log has an invalid configuration change');

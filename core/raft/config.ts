@@ -3,7 +3,7 @@
  * state.
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 import type { ConfState } from './messages.ts';
 
 /** Sentinel for no vote cast or no known leader. Never a valid node ID. */
@@ -66,7 +66,7 @@ export interface RestoredState {
    */
   hardState: HardState | undefined;
   /** The log from `firstIndex` onward, without gaps. */
-  entries: readonly Entry[];
+  entries: readonly LogEntry[];
   firstIndex: number;
   /** Term of the entry before `firstIndex`; 0 if there is none. */
   prevTerm: number;

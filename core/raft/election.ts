@@ -6,16 +6,16 @@ import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
 import { applyConfEntry, hasVote } from './conf-change.ts';
 import { NO_NODE, type RaftConfig } from './config.ts';
-import type { Leadership } from './leadership.ts';
+import type { LeaderState } from './leadership.ts';
 import type { RaftLog } from './log.ts';
-import { type ConfState, type Message, MessageType, newMessage } from './messages.ts';
+import { type ConfState, type Message, newMessage, RaftMessageType } from './messages.ts';
 import type { Outbox } from './outbox.ts';
 import type { Refill } from './refill.ts';
 import type { Tracker } from './tracker.ts';
 
-export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
+export type RaftRole = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 
 /** Messages that only the leader of their term sends. */
 function isFromLeader(type: number): boolean {
@@ -27,12 +27,12 @@ export class Election {
   readonly #log: RaftLog;
   readonly #tracker: Tracker;
   readonly #outbox: Outbox;
-  readonly #leadership: Leadership;
+  readonly #leadership: LeaderState;
   readonly #refill: Refill;
 
   #term: number;
   #vote: bigint;
-  #role: Role = 'follower';
+  #role: RaftRole = 'follower';
   #leader = NO_NODE;
   /** Ticks since the last message from a leader or the last vote granted; on a leader, since the last quorum check. */
   #elapsedTicks = 0;
@@ -45,7 +45,7 @@ export class Election {
     log: RaftLog,
     tracker: Tracker,
     outbox: Outbox,
-    leadership: Leadership,
+    leadership: LeaderState,
     refill: Refill,
     hardState: HardState,
   ) {
@@ -69,7 +69,7 @@ export class Election {
   get vote(): bigint {
     return this.#vote;
   }
-  get role(): Role {
+  get role(): RaftRole {
     return this.#role;
   }
   get leader(): bigint {

@@ -3,12 +3,12 @@
  * responds to them (paper, figures 2 and 13). raft.ts has already checked the term and the sender.
  */
 import type { RaftLog } from './log.ts';
-import { type Message, MessageType, newMessage, type Snapshot } from './messages.ts';
+import { type Message, newMessage, RaftMessageType, type SnapshotMetadata } from './messages.ts';
 import type { Outbox } from './outbox.ts';
 import type { Refill } from './refill.ts';
 import type { Tracker } from './tracker.ts';
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 
 export class Follower {
   readonly #log: RaftLog;
@@ -78,7 +78,7 @@ export class Follower {
     this.#outbox.send(response);
   }
 
-  #restore(snapshot: Snapshot): void {
+  #restore(snapshot: SnapshotMetadata): void {
     const { index, term, conf_state: conf } = snapshot;
     if (conf === undefined || index <= this.#log.committed) return;
     if (this.#log.term(index) === term) {

@@ -5,7 +5,7 @@
  * writes.
  */
 import type { RaftLog } from './log.ts';
-import { type Message, MessageType } from './messages.ts';
+import { type Message, RaftMessageType } from './messages.ts';
 
 export interface Inconsistency {
   /**
@@ -19,7 +19,7 @@ export interface Inconsistency {
   readonly lastIndex: number;
 }
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 
 /**
  * Checks a message from this member's current term. `refills` is true if the member knows that it has lost its log

@@ -8,7 +8,7 @@ import { EntryType } from '../wire/stored.ts';
 import { ConfChange, computeNextConf, isJoint, LEAVE_JOINT } from './conf-change.ts';
 import { NO_NODE, type RaftConfig } from './config.ts';
 import { ENTRY_OVERHEAD_BYTES, type RaftLog } from './log.ts';
-import { type Message, MessageType } from './messages.ts';
+import { type Message, RaftMessageType } from './messages.ts';
 import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import { ReadOnly } from './read-only.ts';
@@ -24,7 +24,7 @@ function preconditionError(text: string): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
-export class Leadership {
+export class LeaderState {
   readonly #config: RaftConfig;
   readonly #log: RaftLog;
   readonly #tracker: Tracker;
@@ -278,7 +278,7 @@ export class Leadership {
     if (peer === undefined) return;
     peer.recentActive = true;
     const refillStarted = this.#trackRefill(peer, message);
-    if (message.type === MessageType.values.HEARTBEAT_RESPONSE) this.#handleHeartbeatResponse(peer, message);
+    if (message.type === RaftMessageType.values.HEARTBEAT_RESPONSE) this.#handleHeartbeatResponse(peer, message);
     else if (message.reject) this.#replication.handleRejection(peer, message, this.#term);
     else if (message.index > this.#log.lastIndex) this.#replication.sendInconsistency(peer, this.#term, message.index);
     else this.#handleAck(peer, message);
@@ -294,7 +294,7 @@ export class Leadership {
    */
   #trackRefill(peer: Progress, { type, refill, reject, index }: Message): boolean {
     if (refill === peer.refilling) return false;
-    const isAppendResponse = type === MessageType.values.APPEND_RESPONSE;
+    const isAppendResponse = type === RaftMessageType.values.APPEND_RESPONSE;
     if (refill === NO_INCARNATION) {
       if (isAppendResponse && !reject) peer.endRefill();
       return false;

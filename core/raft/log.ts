@@ -5,18 +5,18 @@
  * of figure 2 and performs no I/O.
  */
 import { assert } from '../util/assert.ts';
-import { type Entry, EntryType } from '../wire/stored.ts';
+import { EntryType, type LogEntry } from '../wire/stored.ts';
 import type { RestoredState } from './config.ts';
-import type { Snapshot } from './messages.ts';
+import type { SnapshotMetadata } from './messages.ts';
 
 /** Per-entry overhead, counted on top of the entry's data in every size limit. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
-export function measureEntry(entry: Entry): number {
+export function measureEntry(entry: LogEntry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
 
-function sumEntryBytes(entries: readonly Entry[]): number {
+function sumEntryBytes(entries: readonly LogEntry[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += measureEntry(entry);
   return bytes;
@@ -30,7 +30,7 @@ interface LogWrite {
 
 export class RaftLog {
   /** #entries[i] has index #prevIndex + 1 + i. */
-  #entries: Entry[];
+  #entries: LogEntry[];
   #prevIndex: number;
   #prevTerm: number;
   #bytes: number;
@@ -43,7 +43,7 @@ export class RaftLog {
   /** Indexes of the unapplied configuration changes. */
   #confChangeIndexes: number[] = [];
   /** A received snapshot that is not durable yet. `sequence` is 0 until it is handed to the driver. */
-  #snapshot: { snapshot: Snapshot; sequence: number } | undefined;
+  #snapshot: { snapshot: SnapshotMetadata; sequence: number } | undefined;
 
   constructor(restored: RestoredState) {
     this.#entries = restored.entries.slice();
@@ -91,14 +91,14 @@ export class RaftLog {
   }
 
   /** The entry at `index`, which must be in memory. */
-  entry(index: number): Entry {
+  entry(index: number): LogEntry {
     const entry = this.#entries[index - this.#prevIndex - 1];
     assert(entry !== undefined, 'raft log: the entry is not in memory');
     return entry;
   }
 
   /** Returns entries `from`..`to` inclusive, up to `bytesMax` but always at least one entry. */
-  slice(from: number, to: number, bytesMax: number): Entry[] {
+  slice(from: number, to: number, bytesMax: number): LogEntry[] {
     if (from > to) return [];
     assert(from > this.#prevIndex && to <= this.lastIndex, 'raft log: slice outside the log');
     const start = from - this.#prevIndex - 1;
@@ -131,7 +131,7 @@ export class RaftLog {
   // ---- appending
 
   /** Appends entries of this node's own term (leader only; 5.3: a leader never overwrites its log). */
-  append(entry: Entry): void {
+  append(entry: LogEntry): void {
     assert(entry.index === this.lastIndex + 1 && entry.term >= this.lastTerm, 'raft log: append out of order');
     this.#entries.push(entry);
     this.#bytes += measureEntry(entry);
@@ -143,7 +143,7 @@ export class RaftLog {
    * drops conflicting entries, appends new ones. Returns the last index known to match the leader's log, or `undefined`
    * when rejected.
    */
-  tryAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[]): number | undefined {
+  tryAppend(prevIndex: number, prevTerm: number, entries: readonly LogEntry[]): number | undefined {
     if (this.term(prevIndex) !== prevTerm) return undefined;
     const conflict = entries.findIndex((entry) => this.term(entry.index) !== entry.term);
     if (conflict >= 0) {
@@ -188,12 +188,12 @@ export class RaftLog {
   }
 
   /** The configuration changes that are not applied on this node, in log order. */
-  get unappliedConfChanges(): Entry[] {
+  get unappliedConfChanges(): LogEntry[] {
     return this.#confChangeIndexes.map((index) => this.entry(index));
   }
 
   /** The last unapplied configuration change, if any. */
-  get pendingConfChange(): Entry | undefined {
+  get pendingConfChange(): LogEntry | undefined {
     const index = this.#confChangeIndexes.at(-1);
     return index === undefined ? undefined : this.entry(index);
   }
@@ -219,7 +219,7 @@ export class RaftLog {
   }
 
   /** Returns the next batch to apply. The caller must confirm it with `appliedTo` before requesting another. */
-  nextToApply(entriesMax: number, bytesMax: number): Entry[] {
+  nextToApply(entriesMax: number, bytesMax: number): LogEntry[] {
     if (!this.hasNextToApply) return [];
     const last = Math.min(this.#committedIndex, this.#stableIndex, this.#appliedIndex + entriesMax);
     const batch = this.slice(this.#appliedIndex + 1, last, bytesMax);
@@ -242,7 +242,7 @@ export class RaftLog {
   }
 
   /** Returns the entries not yet handed to the driver, and assigns them to write `sequence`. */
-  accept(sequence: number): Entry[] {
+  accept(sequence: number): LogEntry[] {
     const entries = this.slice(this.#acceptedIndex + 1, this.lastIndex, Infinity);
     if (entries.length > 0) {
       this.#acceptedIndex = this.lastIndex;
@@ -252,7 +252,7 @@ export class RaftLog {
   }
 
   /** Returns the received snapshot, at most once, and assigns it to write `sequence`. Call before `accept`. */
-  acceptSnapshot(sequence: number): Snapshot | undefined {
+  acceptSnapshot(sequence: number): SnapshotMetadata | undefined {
     if (this.#snapshot?.sequence !== 0) return undefined;
     this.#snapshot.sequence = sequence;
     return this.#snapshot.snapshot;
@@ -293,7 +293,7 @@ export class RaftLog {
    * InstallSnapshot receiver (figure 13, step 7): discards the log so that it continues after `snapshot`. Pending
    * writes no longer count.
    */
-  restore(snapshot: Snapshot): void {
+  restore(snapshot: SnapshotMetadata): void {
     const { index, term } = snapshot;
     assert(index > this.#committedIndex, 'raft log: a snapshot must not take committed entries back');
     this.#entries = [];

@@ -14,13 +14,13 @@ import {
   sub,
   uint64,
 } from '../wire/schema.ts';
-import { Entry } from '../wire/stored.ts';
+import { LogEntry } from '../wire/stored.ts';
 
 /**
  * The RPCs of figure 2 of the Raft paper, each as a request and a response; PreVote (dissertation 9.6); InstallSnapshot
  * (paper, figure 13), whose response is an APPEND_RESPONSE; and TimeoutNow (dissertation 3.10).
  */
-export const MessageType = {
+export const RaftMessageType = {
   name: 'roster.raft.MessageType',
   values: {
     PRE_VOTE: 1,
@@ -35,7 +35,7 @@ export const MessageType = {
     TIMEOUT_NOW: 10,
   },
 } as const satisfies EnumType;
-export type MessageType = (typeof MessageType.values)[keyof typeof MessageType.values];
+export type RaftMessageType = (typeof RaftMessageType.values)[keyof typeof RaftMessageType.values];
 
 /**
  * The voters and learners as of a given entry. The configuration is joint if `voters_outgoing` is not empty (paper
@@ -54,12 +54,12 @@ export const ConfState = message('roster.raft.ConfState', {
 export type ConfState = Decoded<typeof ConfState>;
 
 /** Snapshot metadata: the last included entry and the configuration at that entry. The driver owns the content. */
-export const Snapshot = message('roster.raft.Snapshot', {
+export const SnapshotMetadata = message('roster.raft.Snapshot', {
   index: counter(1),
   term: counter(2),
   conf_state: sub(3, () => ConfState),
 });
-export type Snapshot = Decoded<typeof Snapshot>;
+export type SnapshotMetadata = Decoded<typeof SnapshotMetadata>;
 
 /**
  * `index` and `log_term` identify a log position:
@@ -73,19 +73,19 @@ export type Snapshot = Decoded<typeof Snapshot>;
  * echoes, or 0 for none.
  */
 export const Message = message('roster.raft.Message', {
-  type: enumeration(1, MessageType),
+  type: enumeration(1, RaftMessageType),
   to: uint64(2),
   from: uint64(3),
   term: counter(4),
   log_term: counter(5),
   index: counter(6),
-  entries: repeated(sub(7, () => Entry)),
+  entries: repeated(sub(7, () => LogEntry)),
   commit: counter(8),
   reject: bool(9),
   reject_hint: counter(10),
   context: counter(11),
   /** Set on SNAPSHOT. A driver that streams a later state must update this field to describe what it actually sends. */
-  snapshot: sub(12, () => Snapshot),
+  snapshot: sub(12, () => SnapshotMetadata),
   /**
    * Set on a VOTE for a leadership transfer. Voters grant it even if they are in contact with the leader (dissertation
    * 4.2.3).
@@ -106,7 +106,7 @@ export const Message = message('roster.raft.Message', {
 export type Message = Decoded<typeof Message>;
 
 /** Creates a message with only its type, recipient and term set. The outbox fills in `from`. */
-export function newMessage(type: MessageType, to: bigint, term: number): Message {
+export function newMessage(type: RaftMessageType, to: bigint, term: number): Message {
   return {
     type,
     to,

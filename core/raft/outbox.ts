@@ -5,7 +5,7 @@
  */
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
-import { type Message, MessageType } from './messages.ts';
+import { type Message, RaftMessageType } from './messages.ts';
 import { NO_INCARNATION } from './refill.ts';
 
 interface PendingWrite {
@@ -22,10 +22,10 @@ interface PendingWrite {
  */
 function canSendImmediately(message: Message): boolean {
   switch (message.type) {
-    case MessageType.values.APPEND:
-    case MessageType.values.HEARTBEAT:
-    case MessageType.values.SNAPSHOT:
-    case MessageType.values.TIMEOUT_NOW:
+    case RaftMessageType.values.APPEND:
+    case RaftMessageType.values.HEARTBEAT:
+    case RaftMessageType.values.SNAPSHOT:
+    case RaftMessageType.values.TIMEOUT_NOW:
       return true;
     default:
       return false;

@@ -8,22 +8,22 @@
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
-import type { Entry, HardState } from '../wire/stored.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
 import { applyConfEntry, type ConfChange, isSoleVoter } from './conf-change.ts';
 import { cannotRefillError, checkRestored, NO_NODE, type RaftConfig, type RestoredState } from './config.ts';
-import { Election, type Role } from './election.ts';
+import { Election, type RaftRole } from './election.ts';
 import { Follower } from './follower.ts';
 import { findInconsistency, type Inconsistency } from './inconsistency.ts';
-import { Leadership } from './leadership.ts';
+import { LeaderState } from './leadership.ts';
 import { RaftLog } from './log.ts';
-import { type ConfState, type Message, MessageType } from './messages.ts';
+import { type ConfState, type Message, RaftMessageType } from './messages.ts';
 import { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import type { Ready } from './ready.ts';
 import { Refill } from './refill.ts';
 import { Tracker } from './tracker.ts';
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 
 /** The leader's view of a member's replication progress. */
 export type MemberProgress = Readonly<Pick<Progress, 'id' | 'state' | 'match' | 'recentActive' | 'refilling'>>;
@@ -47,7 +47,7 @@ export class Raft {
   readonly #outbox: Outbox;
   readonly #refill: Refill;
   readonly #follower: Follower;
-  readonly #leadership: Leadership;
+  readonly #leadership: LeaderState;
   #inconsistency: Inconsistency | undefined;
 
   /**
@@ -69,7 +69,7 @@ export class Raft {
     if (this.#refill.isActive && this.#tracker.isSoleVoter) throw cannotRefillError();
     this.#follower = new Follower(this.#log, this.#tracker, this.#outbox, this.#refill);
     this.#commitConfChanges();
-    this.#leadership = new Leadership(config, this.#log, this.#tracker, this.#outbox, () => this.#election.stepDown());
+    this.#leadership = new LeaderState(config, this.#log, this.#tracker, this.#outbox, () => this.#election.stepDown());
     this.#election = new Election(
       config,
       this.#log,
@@ -104,7 +104,7 @@ export class Raft {
   get vote(): bigint {
     return this.#election.vote;
   }
-  get role(): Role {
+  get role(): RaftRole {
     return this.#election.role;
   }
   /** The known leader of the current term, or NO_NODE. */
@@ -230,7 +230,7 @@ export class Raft {
    * are validated when they are proposed; since only one is pending at a time, they stay valid. Throws a RosterError
    * for an entry written by a newer version.
    */
-  applyConfChange(entry: Entry): ConfState {
+  applyConfChange(entry: LogEntry): ConfState {
     // A snapshot that includes this entry has arrived in the meantime.
     if (entry.index < this.#log.firstIndex) return this.#tracker.conf;
     assert(this.role === 'leader' || this.role === 'follower', 'raft: a candidate with an unapplied configuration');

@@ -1,6 +1,6 @@
 /** The work that a Raft node hands to its driver. Data only; the contract is in raft.ts. */
-import type { Entry, HardState } from '../wire/stored.ts';
-import type { Message, Snapshot } from './messages.ts';
+import type { HardState, LogEntry } from '../wire/stored.ts';
+import type { Message, SnapshotMetadata } from './messages.ts';
 
 /** The response to a ReadIndex request. The read can be served once the state machine has applied entry `index`. */
 export interface ReadState {
@@ -19,12 +19,12 @@ export interface Ready {
    * state machine's state; the on-disk log then continues after the snapshot. Once all of this is durable and
    * installed, the driver calls `persisted(sequence)`.
    */
-  snapshot: Snapshot | undefined;
+  snapshot: SnapshotMetadata | undefined;
   /**
    * Entries to append to the on-disk log, before `hardState`. They replace any stored entries from entries[0].index
    * onward.
    */
-  entries: readonly Entry[];
+  entries: readonly LogEntry[];
   /** The hard state to write after `entries`, if it changed. */
   hardState: HardState | undefined;
   /**
@@ -36,7 +36,7 @@ export interface Ready {
    * Committed, locally durable entries to apply in order. The driver confirms them with `applied`, or with
    * `applyConfChange` for CONF_CHANGE entries.
    */
-  committedEntries: readonly Entry[];
+  committedEntries: readonly LogEntry[];
   /** Responses to ReadIndex requests, in request order. */
   readStates: readonly ReadState[];
 }

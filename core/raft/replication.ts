@@ -4,13 +4,13 @@
  */
 import type { RaftConfig } from './config.ts';
 import { measureEntry, type RaftLog } from './log.ts';
-import { type Message, MessageType, newMessage } from './messages.ts';
+import { type Message, newMessage, RaftMessageType } from './messages.ts';
 import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import { NO_INCARNATION } from './refill.ts';
 import type { Tracker } from './tracker.ts';
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 
 export class Replication {
   readonly #config: RaftConfig;

@@ -20,7 +20,7 @@ import {
   getEventRevision,
   INVALID_WATCH_ID,
 } from './responses.ts';
-import { type KeyRange, type UnsentCallback, Watcher, type WatcherStream } from './watcher.ts';
+import { type UnsentCallback, type WatchedRange, Watcher, type WatcherStream } from './watcher.ts';
 
 /**
  * The outgoing side of the stream. Only the revision is set in a response's header, and the sink takes ownership of the
@@ -107,7 +107,7 @@ export class WatchStream implements WatcherStream {
    * set). Returns an error if the client has left too many replies unread; the stream is then closed, and the caller
    * must end the call. `extraRange` adds keys beyond those in the request, keeping each revision's events together.
    */
-  create(request: WatchCreateRequest, extraRange?: KeyRange): RosterError | undefined {
+  create(request: WatchCreateRequest, extraRange?: WatchedRange): RosterError | undefined {
     if (this.#closed) return undefined;
     const revision = this.#hub.revision;
     const key = request.key === '' ? FIRST_KEY : request.key;

@@ -5,7 +5,7 @@
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { IntervalTree } from './interval-tree.ts';
-import type { KeyRange, Watcher } from './watcher.ts';
+import type { WatchedRange, Watcher } from './watcher.ts';
 
 export class WatcherIndex {
   readonly #byKey = new Map<ByteString, Set<Watcher>>();
@@ -22,7 +22,7 @@ export class WatcherIndex {
     if (watcher.extraRange !== undefined) this.#addRange(watcher.extraRange, watcher);
   }
 
-  #addRange({ key, rangeEnd }: KeyRange, watcher: Watcher): void {
+  #addRange({ key, rangeEnd }: WatchedRange, watcher: Watcher): void {
     if (rangeEnd !== '') {
       this.#byRange.add(key, rangeEnd, watcher);
       return;
@@ -39,7 +39,7 @@ export class WatcherIndex {
     if (watcher.extraRange !== undefined) this.#deleteRange(watcher.extraRange, watcher);
   }
 
-  #deleteRange({ key, rangeEnd }: KeyRange, watcher: Watcher): void {
+  #deleteRange({ key, rangeEnd }: WatchedRange, watcher: Watcher): void {
     if (rangeEnd !== '') {
       this.#byRange.delete(key, rangeEnd, watcher);
       return;

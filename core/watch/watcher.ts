@@ -4,7 +4,7 @@ import { type Event, EventType, FilterType, type WatchCreateRequest } from '../w
 import type { EventList } from './event-list.ts';
 
 /** As in a request, `rangeEnd` is '' for a single key, '\0' for no upper bound, or otherwise the exclusive end. */
-export interface KeyRange {
+export interface WatchedRange {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
 }
@@ -39,7 +39,7 @@ export class Watcher {
   /** '' for a single key, '\0' for no upper bound, or otherwise the exclusive end. */
   readonly rangeEnd: ByteString;
   /** Additional keys to watch, outside the main range. */
-  readonly extraRange: KeyRange | undefined;
+  readonly extraRange: WatchedRange | undefined;
   /** Events from earlier revisions are not sent. */
   readonly startRevision: number;
   readonly prevKv: boolean;
@@ -67,7 +67,7 @@ export class Watcher {
     key: ByteString,
     request: WatchCreateRequest,
     startRevision: number,
-    extraRange?: KeyRange,
+    extraRange?: WatchedRange,
   ) {
     this.extraRange = extraRange;
     this.stream = stream;

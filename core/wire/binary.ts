@@ -4,7 +4,14 @@
  */
 import { assert } from '../util/assert.ts';
 import { getCachedEncoding } from './encoded.ts';
-import { type FieldPlan, type MessageRecord, type Plan, resolveNestedPlan, resolvePlan, selectFields } from './plan.ts';
+import {
+  type CodecPlan,
+  type FieldPlan,
+  type MessageRecord,
+  resolveNestedPlan,
+  resolvePlan,
+  selectFields,
+} from './plan.ts';
 import { Reader } from './reader.ts';
 import type { MessageType } from './schema.ts';
 import { BackwardWriter } from './writer.ts';
@@ -51,7 +58,7 @@ export function decode<T extends object>(type: MessageType<T>, bytes: Uint8Array
 
 // ---- encoding: writes back to front, so a value is written before its length and tag
 
-function writeMessage(plan: Plan, message: MessageRecord): void {
+function writeMessage(plan: CodecPlan, message: MessageRecord): void {
   const cached = getCachedEncoding(message);
   if (cached !== undefined) {
     writer.raw(cached);
@@ -142,7 +149,13 @@ function writeValue(field: FieldPlan, value: unknown): void {
 // ---- decoding
 
 /** `isFresh` is true if no field of `message` has been set yet. */
-function readMessage(reader: Reader, plan: Plan, message: MessageRecord, depthLeft: number, isFresh: boolean): void {
+function readMessage(
+  reader: Reader,
+  plan: CodecPlan,
+  message: MessageRecord,
+  depthLeft: number,
+  isFresh: boolean,
+): void {
   if (depthLeft === 0) throw reader.parseError(`messages nested deeper than ${plan.depthMax}`);
   let mayHaveOneofSet = !isFresh;
   while (reader.at < reader.end) {

@@ -47,7 +47,7 @@ export const AuthorKind = {
   },
 } as const satisfies EnumType;
 
-export const Author = message('roster.Author', {
+export const AuthorRecord = message('roster.Author', {
   /** The leader's wall-clock time in milliseconds since the Unix epoch; 0 if nothing is known about the change. */
   time_ms: counter(1),
   name: string(2),
@@ -62,21 +62,21 @@ export const Author = message('roster.Author', {
   /** The name of the token that the user authenticated with, if any. */
   token: oneof('credential', string(6)),
 });
-export type Author = Decoded<typeof Author>;
+export type AuthorRecord = Decoded<typeof AuthorRecord>;
 
 /** The latest timestamp that can be stored, which falls in the year 2109. */
 export const TIME_MS_MAX: number = 2 ** 42 - 1;
 
 /** A change to one key. */
-export const Change = message('roster.Change', {
+export const ChangeRecord = message('roster.Change', {
   type: enumeration(1, EventType),
   key: key(2),
   revision: revision(3),
   /** Equal to `revision` when the change created the key; 0 for a deletion. */
   create_revision: revision(4),
-  author: sub(5, () => Author),
+  author: sub(5, () => AuthorRecord),
 });
-export type Change = Decoded<typeof Change>;
+export type ChangeRecord = Decoded<typeof ChangeRecord>;
 
 /**
  * Lists the changes to a key range, newest first. Includes every change that is still readable at some revision, plus
@@ -100,7 +100,7 @@ export const CHANGES_MAX = 1000;
 
 export const ChangesResponse = message('roster.ChangesResponse', {
   header: sub(1, () => ResponseHeader),
-  changes: repeated(sub(2, () => Change)),
+  changes: repeated(sub(2, () => ChangeRecord)),
   /** The cursor for older changes; '' if there are none. */
   next: string(3),
 });
@@ -120,7 +120,7 @@ export type AuthorsRequest = Decoded<typeof AuthorsRequest>;
 /** One author for each requested change, in the same order. */
 export const AuthorsResponse = message('roster.AuthorsResponse', {
   header: sub(1, () => ResponseHeader),
-  authors: repeated(sub(2, () => Author)),
+  authors: repeated(sub(2, () => AuthorRecord)),
 });
 export type AuthorsResponse = Decoded<typeof AuthorsResponse>;
 

@@ -6,7 +6,7 @@
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { type ByteString, fromBase64, fromByteString, toBase64, toByteString } from '../util/bytes.ts';
 import { scanScalar, scanValue, skipSpace } from './json-scanner.ts';
-import { type FieldPlan, type MessageRecord, type Plan, resolveNestedPlan, resolvePlan } from './plan.ts';
+import { type CodecPlan, type FieldPlan, type MessageRecord, resolveNestedPlan, resolvePlan } from './plan.ts';
 import type { EnumType, Kind, MessageType } from './schema.ts';
 
 /** Encodes `message` as one line of JSON. Missing fields count as unset. */
@@ -27,7 +27,7 @@ export function fromJson<T extends object>(type: MessageType<T>, text: string): 
 
 // ---- writing
 
-function toPlainObject(plan: Plan, message: MessageRecord): MessageRecord {
+function toPlainObject(plan: CodecPlan, message: MessageRecord): MessageRecord {
   const result: MessageRecord = {};
   for (const field of plan.fields) {
     const value = message[field.name];
@@ -83,10 +83,10 @@ function toJsonName(field: FieldPlan): string {
   return name;
 }
 
-const fieldIndexCache = new WeakMap<Plan, ReadonlyMap<string, FieldPlan>>();
+const fieldIndexCache = new WeakMap<CodecPlan, ReadonlyMap<string, FieldPlan>>();
 
 /** Indexes a message's fields by both proto name and lowerCamelCase name. */
-function indexFieldsByName(plan: Plan): ReadonlyMap<string, FieldPlan> {
+function indexFieldsByName(plan: CodecPlan): ReadonlyMap<string, FieldPlan> {
   let map = fieldIndexCache.get(plan);
   if (map === undefined) {
     map = new Map(plan.fields.flatMap((field) => [[toJsonName(field), field] as const, [field.name, field] as const]));
@@ -119,7 +119,7 @@ class Reader {
     this.#text = text;
   }
 
-  message(plan: Plan, depthLeft: number): MessageRecord {
+  message(plan: CodecPlan, depthLeft: number): MessageRecord {
     if (depthLeft === 0) throw protoError(`messages nested deeper than ${plan.depthMax}`);
     this.#expectOpen('{');
     const message = plan.empty();

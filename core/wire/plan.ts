@@ -46,10 +46,10 @@ export interface FieldPlan {
   /** Whether the field is length-delimited. False for numeric fields, which are packed when repeated. */
   readonly delimited: boolean;
   /** Set on first use, because types can refer to each other. */
-  nested: Plan | undefined;
+  nested: CodecPlan | undefined;
 }
 
-export interface Plan {
+export interface CodecPlan {
   readonly name: string;
   readonly depthMax: number;
   /** Sorted by field number, which is the encoding order. */
@@ -64,13 +64,13 @@ export interface Plan {
   readonly empty: () => MessageRecord;
 }
 
-const plans = new WeakMap<object, Plan>();
+const plans = new WeakMap<object, CodecPlan>();
 
-export function resolvePlan(type: MessageType<object>): Plan {
+export function resolvePlan(type: MessageType<object>): CodecPlan {
   return plans.get(type) ?? buildPlan(type);
 }
 
-export function resolveNestedPlan(field: FieldPlan): Plan {
+export function resolveNestedPlan(field: FieldPlan): CodecPlan {
   field.nested ??= resolvePlan(field.type!());
   return field.nested;
 }
@@ -79,7 +79,7 @@ export function resolveNestedPlan(field: FieldPlan): Plan {
  * Returns the fields that may be set in `message`. Looking up 30 absent oneof members would cost more than the encoding
  * itself.
  */
-export function selectFields({ fields, fieldsWith }: Plan, message: MessageRecord): readonly FieldPlan[] {
+export function selectFields({ fields, fieldsWith }: CodecPlan, message: MessageRecord): readonly FieldPlan[] {
   if (fieldsWith === undefined) return fields;
   for (const name in message) {
     const subset = fieldsWith.get(name);
@@ -129,7 +129,7 @@ function isDelimited(kind: Kind): boolean {
   return kind === 'bytes' || kind === 'key' || kind === 'string' || kind === 'message';
 }
 
-function buildPlan(type: MessageType<object>): Plan {
+function buildPlan(type: MessageType<object>): CodecPlan {
   const entries = Object.entries(type.fields);
   const fields = entries.map(([name, field]): FieldPlan => {
     const delimited = isDelimited(field.kind);

@@ -78,7 +78,7 @@ type OptionalKeys<F extends Fields> = {
 }[keyof F];
 
 /** The decoded form of a message: plain fields are always present, optional ones may be `undefined`. */
-export type Shape<F extends Fields> = { [K in Exclude<keyof F, OptionalKeys<F>>]: ValueOf<F[K]> } & {
+type Shape<F extends Fields> = { [K in Exclude<keyof F, OptionalKeys<F>>]: ValueOf<F[K]> } & {
   [K in OptionalKeys<F>]?: ValueOf<F[K]>;
 };
 

@@ -495,10 +495,10 @@ export const EntryType = {
   name: 'roster.EntryType',
   values: { NORMAL: 0, CONF_CHANGE: 1 },
 } as const satisfies EnumType;
-export const Entry = message('roster.Entry', {
+export const LogEntry = message('roster.Entry', {
   term: counter(1),
   index: counter(2),
   type: enumeration(3, EntryType),
   data: bytes(4),
 });
-export type Entry = Decoded<typeof Entry>;
+export type LogEntry = Decoded<typeof LogEntry>;

@@ -8,7 +8,7 @@ import { quoteShellWord } from '../../core/util/shell-words.ts';
 import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { goQuote } from '../input/go-text.ts';
 import { encodeJsonKey, formatShortHexId, toJsonValue } from '../output/text.ts';
-import type { Change } from './changes.ts';
+import type { KeyEdit } from './changes.ts';
 
 /** Maximum number of lines shown for each side of a diff. */
 const LINES_MAX = 5;
@@ -16,7 +16,7 @@ const LINES_MAX = 5;
 const CONTEXT_BYTES = 12;
 
 /** Set `keysOnly` to omit values, which may contain secrets. */
-export function formatChangeLines(change: Change, width: number, keysOnly = false): string[] {
+export function formatChangeLines(change: KeyEdit, width: number, keysOnly = false): string[] {
   const { key, before, after } = change;
   const head = truncate(`${getChangeSign(change)} ${formatDisplayKey(key)}`, width);
   if (keysOnly) return [head];
@@ -35,13 +35,13 @@ export function formatChangeLines(change: Change, width: number, keysOnly = fals
   return lines;
 }
 
-export function getChangeSign({ before, after }: Change): '+' | '-' | '~' {
+export function getChangeSign({ before, after }: KeyEdit): '+' | '-' | '~' {
   if (before === undefined) return '+';
   return after === undefined ? '-' : '~';
 }
 
 /** Converts a change to its machine-readable form. */
-export function changeToJson(change: Change, keysOnly = false): object {
+export function changeToJson(change: KeyEdit, keysOnly = false): object {
   const { key, before, after } = change;
   const [from, to] = [before, after].map((pair) => (pair === undefined ? null : toJsonValue(pair.value)));
   return { change: getChangeSign(change), key: encodeJsonKey(byteStringToText(key)), ...(!keysOnly && { from, to }) };

@@ -7,7 +7,7 @@ import { del, get, put, unchanged } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { BATCH_BYTES_MAX, Batcher, type BatchItem, OP_OVERHEAD_BYTES } from './batches.ts';
-import type { Change } from './changes.ts';
+import type { KeyEdit } from './changes.ts';
 
 /** Maximum number of skipped keys to report by name. */
 const REPORTED_KEYS_MAX = 10;
@@ -15,12 +15,12 @@ const REPORTED_KEYS_MAX = 10;
 /** Each change affects a different key, so transactions can run in any order. */
 const TRANSACTION_CONCURRENCY = 4;
 
-type ChangeBatchItem = BatchItem & { change: Change };
+type ChangeBatchItem = BatchItem & { change: KeyEdit };
 
 export type WriteSteps = AsyncIterable<WriteStep> | Iterable<WriteStep>;
 
 interface WriteStep {
-  changes: readonly Change[];
+  changes: readonly KeyEdit[];
 }
 
 export class ChangeWriter {
@@ -35,7 +35,7 @@ export class ChangeWriter {
   readonly #client: Client;
   readonly #callOptions: { signal: AbortSignal };
   readonly #changesMax: number;
-  readonly #extraOp: ((change: Change) => RequestOp) | undefined;
+  readonly #extraOp: ((change: KeyEdit) => RequestOp) | undefined;
   readonly #batcher: Batcher<ChangeBatchItem>;
   #atomic = false;
 
@@ -44,7 +44,7 @@ export class ChangeWriter {
     client: Client,
     call: { signal: AbortSignal },
     opsMax: number,
-    extraOp?: (change: Change) => RequestOp,
+    extraOp?: (change: KeyEdit) => RequestOp,
     concurrency: number = TRANSACTION_CONCURRENCY,
   ) {
     this.#client = client;
@@ -63,13 +63,13 @@ export class ChangeWriter {
    * Switches to a single all-or-nothing transaction. `changes` must be the complete set of changes to write. Returns
    * false if they exceed the operation or size limit.
    */
-  tryMakeAtomic(changes: readonly Change[]): boolean {
+  tryMakeAtomic(changes: readonly KeyEdit[]): boolean {
     const bytes = changes.reduce((sum, change) => sum + this.#estimateBytes(change), 0);
     this.#atomic = changes.length <= this.#changesMax && bytes <= BATCH_BYTES_MAX;
     return this.#atomic;
   }
 
-  async write(changes: readonly Change[]): Promise<void> {
+  async write(changes: readonly KeyEdit[]): Promise<void> {
     const items = changes.map((change) => {
       return { key: change.key, change, bytes: this.#estimateBytes(change), reason: change.after?.reason };
     });
@@ -77,7 +77,7 @@ export class ChangeWriter {
     await this.#batcher.add(items.sort(({ reason: a = '' }, { reason: b = '' }) => (a < b ? -1 : a > b ? 1 : 0)));
   }
 
-  #estimateBytes({ key, after }: Change): number {
+  #estimateBytes({ key, after }: KeyEdit): number {
     // The key occurs three times: in the compare, in the write, and in the read if the compare fails.
     const times = this.#extraOp === undefined ? 3 : 5;
     return times * (key.length + OP_OVERHEAD_BYTES) + (after?.value.length ?? 0);
@@ -117,7 +117,7 @@ export class ChangeWriter {
   }
 
   /** Returns the conflicting keys (empty if the write succeeded), or undefined if a lease no longer exists. */
-  async #tryWrite(changes: readonly Change[]): Promise<Set<ByteString> | undefined> {
+  async #tryWrite(changes: readonly KeyEdit[]): Promise<Set<ByteString> | undefined> {
     const request = {
       compare: changes.map(({ key, before }) => unchanged({ key }, before?.mod_revision ?? 0)),
       success: changes.flatMap((change) => [toOperation(change), ...this.#buildExtraOps(change)]),
@@ -144,11 +144,11 @@ export class ChangeWriter {
     }
   }
 
-  #buildExtraOps(change: Change): RequestOp[] {
+  #buildExtraOps(change: KeyEdit): RequestOp[] {
     return this.#extraOp === undefined ? [] : [this.#extraOp(change)];
   }
 
-  async #dropExpiredLeases(changes: readonly Change[]): Promise<Change[]> {
+  async #dropExpiredLeases(changes: readonly KeyEdit[]): Promise<KeyEdit[]> {
     const live = new Set((await this.#client.leases(this.#callOptions)).leases.map(({ ID }) => ID));
     const remaining = changes.filter(({ after }) => !after?.lease || live.has(after.lease));
     this.expiredLeaseKeyCount += changes.length - remaining.length;
@@ -156,7 +156,7 @@ export class ChangeWriter {
   }
 }
 
-function toOperation({ key, before, after }: Change): RequestOp {
+function toOperation({ key, before, after }: KeyEdit): RequestOp {
   if (after === undefined) return del({ key });
   const keepsLease = after.lease === undefined && before !== undefined;
   return put({ key }, after.value, after.lease, { ignore_lease: keepsLease });

@@ -17,7 +17,7 @@ export interface DesiredEntry {
   reason?: string;
 }
 
-export interface Change {
+export interface KeyEdit {
   key: ByteString;
   /** The current key-value pair, or undefined if the key does not exist. */
   before: KeyValue | undefined;
@@ -27,7 +27,7 @@ export interface Change {
 
 /** One batch of comparison results. */
 export interface DiffBatch {
-  changes: Change[];
+  changes: KeyEdit[];
   /** The number of keys that need no change. */
   unchanged: number;
 }
@@ -106,7 +106,7 @@ export async function* mergeJoin<A extends { key: ByteString }, B extends { key:
 }
 
 /** Returns the change from `before` to `after`, or undefined if they are equal. */
-export function computeChange(before: KeyValue | undefined, after: DesiredEntry | undefined): Change | undefined {
+export function computeChange(before: KeyValue | undefined, after: DesiredEntry | undefined): KeyEdit | undefined {
   if (after === undefined) return before === undefined ? undefined : { key: before.key, before, after };
   if (before !== undefined) {
     const sameLease = after.lease === undefined || after.lease === before.lease;

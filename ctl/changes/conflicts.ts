@@ -1,17 +1,21 @@
 /** Conflicts: changes that a command skips because they would overwrite another client's changes. */
 import type { Context } from '../context/context.ts';
 import { formatChangeLines } from './change-format.ts';
-import type { Change } from './changes.ts';
-import { getTerminalWidth, pluralize, type ShowFlags } from './plan.ts';
+import type { KeyEdit } from './changes.ts';
+import { getTerminalWidth, type PlanDisplayFlags, pluralize } from './plan.ts';
 
 export interface Conflict {
-  change: Change;
+  change: KeyEdit;
   why: string;
 }
 
 const SHOWN_CONFLICTS_MAX = 50;
 
-export function showConflicts(context: Context, conflicts: readonly Conflict[], { all, keysOnly }: ShowFlags): void {
+export function showConflicts(
+  context: Context,
+  conflicts: readonly Conflict[],
+  { all, keysOnly }: PlanDisplayFlags,
+): void {
   if (conflicts.length === 0) return;
   context.print(`\n${pluralize(conflicts.length, 'conflict')}:`);
   const width = getTerminalWidth(context);

@@ -7,10 +7,10 @@ import { confirm } from '../input/prompt.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { formatChangeLines, formatDisplayKey } from './change-format.ts';
 import { ChangeWriter, type WriteSteps } from './change-writer.ts';
-import type { Change, DiffBatch } from './changes.ts';
+import type { DiffBatch, KeyEdit } from './changes.ts';
 import { warnIfDenied } from './preview.ts';
 
-export interface Plan {
+interface Plan {
   /** Must return the same steps on each call. */
   steps: () => AsyncIterable<DiffBatch> | Iterable<DiffBatch>;
   /** The approximate number of keys to examine. */
@@ -21,14 +21,14 @@ export interface Plan {
   prepare?: () => Promise<void>;
 }
 
-export interface PlanFlags extends ShowFlags {
+export interface PlanFlags extends PlanDisplayFlags {
   yes?: boolean;
   plan?: boolean;
   dryRun?: boolean;
   maxTxnOps: number;
 }
 
-export interface ShowFlags {
+export interface PlanDisplayFlags {
   all?: boolean;
   keysOnly?: boolean;
 }
@@ -38,7 +38,7 @@ const CACHED_BYTES_MAX = 16 * 1024 * 1024;
 
 interface PlanTotals {
   /** All changes, or undefined if they exceed the cache limit. */
-  cachedChanges: Change[] | undefined;
+  cachedChanges: KeyEdit[] | undefined;
   created: number;
   changed: number;
   deleted: number;
@@ -84,7 +84,7 @@ export async function executePlan(context: Context, plan: Plan, flags: PlanFlags
   await writeChanges(context, steps(), writer, changes);
 }
 
-const estimateSize = ({ key, before, after }: Change): number =>
+const estimateSize = ({ key, before, after }: KeyEdit): number =>
   key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0) + 256;
 
 async function confirmChanges(context: Context, changes: number): Promise<boolean> {
@@ -102,7 +102,7 @@ export const getTerminalWidth = ({ io }: Context): number =>
   (io.stdout as { columns?: number }).columns ?? DEFAULT_WIDTH;
 
 /** Prints the changes and a summary. The list is truncated unless `all` is set. */
-export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: ShowFlags): Promise<PlanTotals> {
+export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: PlanDisplayFlags): Promise<PlanTotals> {
   const width = getTerminalWidth(context);
   const bar = new ProgressBar(context.io.stderr, 'comparing');
   const totals: PlanTotals = { cachedChanges: [], created: 0, changed: 0, deleted: 0, unchanged: 0 };

@@ -138,7 +138,10 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/config/command.ts')).addConfigCommand,
   },
   {
-    commands: { backup: 'Backs up the store to a directory, once or on a schedule' },
+    commands: {
+      backup:
+        'Backs up the store to a directory, once or repeatedly; roster init backup sets up a systemd timer for it',
+    },
     load: async () => (await import('../commands/backup/command.ts')).addBackupCommand,
   },
   {

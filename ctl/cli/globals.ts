@@ -17,7 +17,7 @@ import { toErrorMessage } from '../../lib/log/log.ts';
 import { loadTlsOptions, readCredentials } from '../connection/credentials.ts';
 import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../connection/select-context.ts';
 import { CommandError, type Context, Exit, type Globals, type Io } from '../context/context.ts';
-import { FORMATS, type Format, isExportFormat } from '../context/format.ts';
+import { FORMATS, isExportFormat, type OutputFormat } from '../context/format.ts';
 import { createDefaultTrueOption } from '../input/arguments.ts';
 import { expectText } from '../input/raw-input.ts';
 
@@ -156,9 +156,9 @@ function parseEnvBoolean(variable: string, text: string): boolean {
   }
 }
 
-function parseOutputFormat(text: string, action: Command): Format {
+function parseOutputFormat(text: string, action: Command): OutputFormat {
   if (isExportFormat(text) && action.name() === 'show' && action.parent?.name() === 'config') return text;
-  if ((FORMATS as readonly string[]).includes(text)) return text as Format;
+  if ((FORMATS as readonly string[]).includes(text)) return text as OutputFormat;
   throw new CommandError('unsupported output format', Exit.BAD_FEATURE);
 }
 

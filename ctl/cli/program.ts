@@ -10,13 +10,13 @@ import type { ApiSelection, CommandGroup } from './command-group.ts';
 import { createGlobalOptions, readGlobals } from './globals.ts';
 import { formatTopLevelHelp } from './help.ts';
 
-export interface Program {
+export interface CommandTree {
   program: Command;
   /** The normalized arguments to pass to commander. */
   normalizedArgs: string[];
 }
 
-export async function buildProgram(selection: ApiSelection, context: Context): Promise<Program> {
+export async function buildProgram(selection: ApiSelection, context: Context): Promise<CommandTree> {
   const program = createBaseProgram(context);
   const group = findCommandGroup(selection);
   program.hook('preAction', (_, command) => assertTextArgs(command));

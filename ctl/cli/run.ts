@@ -7,7 +7,7 @@ import { RosterError } from '../../core/errors.ts';
 import { CommandError, Context, Exit, type Io, PlainError } from '../context/context.ts';
 import { selectApi } from './api-version.ts';
 import type { ApiSelection, ApiVersion } from './command-group.ts';
-import { buildProgram, findCommandGroup, type Program } from './program.ts';
+import { buildProgram, type CommandTree, findCommandGroup } from './program.ts';
 import { formatUsageError } from './usage-errors.ts';
 
 /** Runs one command line. `args` excludes the node executable and script path. */
@@ -15,7 +15,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
   const dashes = args.indexOf('--');
   const context = new Context(io, dashes === -1 ? undefined : args.slice(dashes + 1));
   let choice: ApiSelection | undefined;
-  let built: Program | undefined;
+  let built: CommandTree | undefined;
   try {
     choice = selectApi(args, io.env);
     built = await buildProgram(choice, context);
@@ -33,7 +33,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
   }
 }
 
-function handleUsageError(error: CommanderError, context: Context, { program, normalizedArgs }: Program): number {
+function handleUsageError(error: CommanderError, context: Context, { program, normalizedArgs }: CommandTree): number {
   // A command group invoked without a subcommand prints its help.
   if (error.code === 'commander.help' || error.exitCode === 0) return Exit.OK;
   context.warn(`Error: ${formatUsageError(error, program, normalizedArgs)}`);

@@ -1,5 +1,5 @@
 /** Plain HTTP requests to an endpoint for metrics, health and server time. */
-import { type HttpResponse, httpGet } from '../../client/transport/http-get.ts';
+import { httpGet, type TextResponse } from '../../client/transport/http-get.ts';
 import type { Context } from '../context/context.ts';
 
 /** Returns the body of a 200 response. Rejects with a descriptive Error for any other response. */
@@ -18,7 +18,7 @@ export async function fetchServerTime(context: Context, endpoint: string, path: 
 }
 
 /** Without a client certificate, a member with --client-cert-optional requires a token. */
-function get({ client, globals, io }: Context, endpoint: string, path: string): Promise<HttpResponse> {
+function get({ client, globals, io }: Context, endpoint: string, path: string): Promise<TextResponse> {
   return httpGet(
     endpoint,
     path,

@@ -8,7 +8,7 @@ import type { Credentials } from '../../client/transport/login.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { assert } from '../../core/util/assert.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
-import type { Format } from './format.ts';
+import type { OutputFormat } from './format.ts';
 import { findContextHint, findErrorHint } from './hints.ts';
 
 /** etcdctl's exit codes (pkg/cobrautl). */
@@ -79,7 +79,7 @@ export interface Globals {
   endpoints: string[];
   dialTimeoutMs: number;
   commandTimeoutMs: number;
-  format: Format;
+  format: OutputFormat;
   hex: boolean;
   debug: boolean;
   tls: TlsOptions | undefined;

@@ -10,4 +10,4 @@ type ExportFormat = (typeof EXPORT_FORMATS)[number];
 export const isExportFormat = (format: string): format is ExportFormat =>
   EXPORT_FORMATS.some((each) => each === format);
 
-export type Format = (typeof FORMATS)[number] | ExportFormat;
+export type OutputFormat = (typeof FORMATS)[number] | ExportFormat;

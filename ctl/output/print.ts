@@ -31,7 +31,7 @@ export function printResponse<T extends object>(context: Context, response: Prin
 }
 
 /** Tabular output, such as one row per endpoint. */
-export interface Listing {
+interface Listing {
   head: readonly string[];
   rows: readonly (readonly string[])[];
   fields: () => string[];

@@ -17,7 +17,7 @@ export interface ChildQuery {
   revision: number;
 }
 
-export interface Child {
+interface Child {
   /** The full key, or a branch's common prefix including the trailing separator. */
   key: ByteString;
   isBranch: boolean;

@@ -2,7 +2,7 @@
  * Reads a range at a past revision. If that revision is unavailable, the error reports which revisions are available.
  */
 
-import type { KeyRange } from '../../client/kv/key.ts';
+import type { RequestRange } from '../../client/kv/key.ts';
 import { type RangePage, readPages } from '../../client/kv/pages.ts';
 import { RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
@@ -11,7 +11,7 @@ import { CommandError, type Context, Exit } from '../context/context.ts';
 /** Yields the pages of `range` at `revision`. `currentRevision` is used only in error messages. */
 export async function* readPagesAtRevision(
   context: Context,
-  range: KeyRange,
+  range: RequestRange,
   revision: number,
   currentRevision: number,
 ): AsyncGenerator<RangePage, void> {
@@ -25,7 +25,7 @@ export async function* readPagesAtRevision(
 /** Adds the available revision range to a compacted-revision or future-revision error. */
 export async function explainRevisionError(
   context: Context,
-  range: KeyRange,
+  range: RequestRange,
   error: unknown,
   revision: number,
   currentRevision: number,
@@ -50,7 +50,7 @@ export async function explainRevisionError(
  * Returns the compaction revision, or 0 if the history is complete. Up to that revision, only the latest version of
  * each live key remains.
  */
-export async function fetchCompactRevision(context: Context, range: KeyRange): Promise<number> {
+export async function fetchCompactRevision(context: Context, range: RequestRange): Promise<number> {
   try {
     await context.client.range({ ...range, count_only: true, revision: 1 }, context.call);
     return 0;
@@ -65,7 +65,7 @@ export async function fetchCompactRevision(context: Context, range: KeyRange): P
 /** Watching from a compacted revision reports the oldest readable revision. */
 async function findOldestRevision(
   { client, call }: Context,
-  { key, range_end }: KeyRange,
+  { key, range_end }: RequestRange,
   revision: number,
 ): Promise<number> {
   const rangeEnd = fromByteString(range_end);

@@ -1,7 +1,7 @@
 import { isDenial } from '../../client/kv/denial.ts';
 import { ClientStore } from '../../client/kv/model-store.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import type { Entry, ListOptions } from '../../model/store.ts';
+import type { StoreEntry, StoreListOptions } from '../../model/store.ts';
 import type { Context } from '../context/context.ts';
 import { listReadablePrefixes } from './own-permissions.ts';
 
@@ -16,7 +16,7 @@ export class ReadableStore extends ClientStore {
     this.#context = context;
   }
 
-  override async *list(prefix: ByteString, options?: ListOptions): AsyncGenerator<Entry[], void> {
+  override async *list(prefix: ByteString, options?: StoreListOptions): AsyncGenerator<StoreEntry[], void> {
     try {
       yield* super.list(prefix, options);
     } catch (error) {

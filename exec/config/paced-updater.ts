@@ -8,7 +8,7 @@ import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Snapshot } from '../../client/live/snapshot-file.ts';
 import type { BaselineValues } from '../../client/rollout/baseline.ts';
 import type { Offer } from '../../client/rollout/offer.ts';
-import { type Fallback, Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
+import { type FallbackOffer, Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
@@ -172,7 +172,7 @@ export class PacedUpdater extends Updater {
     return { ...offer, origin: { revision: keys.revision, canaries, releases } };
   }
 
-  async #loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<Configuration> | undefined> {
+  async #loadFallback(baseline: BaselineValues | undefined): Promise<FallbackOffer<Configuration> | undefined> {
     const interpret = async (keys: Snapshot | undefined, releases = {}): Promise<Offer<Configuration> | undefined> => {
       const environment = keys && (await this.config.toEnvironment(keys).catch(() => undefined));
       return environment && toOffer({ environment, releases, keys });

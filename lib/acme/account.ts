@@ -1,18 +1,18 @@
 import { AcmeError } from './authority.ts';
-import type { Channel } from './channel.ts';
+import type { AcmeChannel } from './channel.ts';
 import { isProblem, ProblemError } from './problems.ts';
-import { type Directory, parseAccount, parseDirectory, parseLocation } from './responses.ts';
+import { type AcmeDirectory, parseAccount, parseDirectory, parseLocation } from './responses.ts';
 
-export interface Session extends Directory {
+export interface AcmeSession extends AcmeDirectory {
   readonly accountUrl: string;
 }
 
 /** Reads the directory, and finds or creates the account (RFC 8555, section 7.3). This accepts the CA's terms. */
 export async function openSession(
-  channel: Channel,
+  channel: AcmeChannel,
   { directory: directoryUrl, email }: { readonly directory: string; readonly email: string },
   signal: AbortSignal,
-): Promise<Session> {
+): Promise<AcmeSession> {
   const directory = parseDirectory((await channel.get(directoryUrl, signal)).body);
   // Unescaped, these characters would start header fields, a second address, a fragment or an escape.
   const contact = [`mailto:${email.replace(/[?,#%]/g, encodeURIComponent)}`];
@@ -31,7 +31,7 @@ export async function openSession(
 }
 
 /** The directory's flag alone is no reason to give up, because the key may already have an account. */
-function explainRejection(error: unknown, { requiresExternalAccount }: Directory): unknown {
+function explainRejection(error: unknown, { requiresExternalAccount }: AcmeDirectory): unknown {
   if (!(error instanceof ProblemError) || error.kind !== 'rejected') return error;
   if (!requiresExternalAccount && !isProblem(error, 'externalAccountRequired')) return error;
   return new AcmeError(

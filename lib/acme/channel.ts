@@ -6,17 +6,17 @@ import { parseNonce, parseRetryAfter } from './headers.ts';
 import { cleanText, isProblem, ProblemError } from './problems.ts';
 import { isHttpsUrl } from './responses.ts';
 import type { Signer } from './signer.ts';
-import type { HttpRequest, HttpResponse, Transport } from './transport.ts';
+import type { AcmeTransport, HttpRequest, HttpResponse } from './transport.ts';
 
 export const NONCES_MAX = 32;
 /** If a CA rejects half of all nonces, one request in a million fails. */
 export const NONCE_ATTEMPTS_MAX = 20;
 
-export interface Reply extends HttpResponse {
+export interface AcmeReply extends HttpResponse {
   readonly retryAfterMs: number | undefined;
 }
 
-export interface Sender {
+interface Sender {
   readonly newNonce: string;
   /** Undefined in the request that finds or creates the account. */
   readonly accountUrl?: string;
@@ -30,27 +30,31 @@ export interface Post {
 }
 
 /** Requests reject with a {@link ProblemError} unless the status is 2xx. */
-export class Channel {
+export class AcmeChannel {
   readonly clock = new AuthorityClock();
-  readonly #transport: Transport;
+  readonly #transport: AcmeTransport;
   readonly #signer: Signer;
   readonly #userAgent: string;
   /** Oldest first. Nonces expire, so the newest is used first. */
   readonly #nonces: string[] = [];
 
-  constructor(transport: Transport, signer: Signer, userAgent: string) {
+  constructor(transport: AcmeTransport, signer: Signer, userAgent: string) {
     this.#transport = transport;
     this.#signer = signer;
     this.#userAgent = userAgent;
   }
 
-  async get(url: string, signal: AbortSignal): Promise<Reply> {
+  async get(url: string, signal: AbortSignal): Promise<AcmeReply> {
     const reply = await this.#send({ method: 'GET', url, headers: {}, signal });
     if (!isSuccess(reply)) throw new ProblemError(reply, reply.retryAfterMs);
     return reply;
   }
 
-  async post({ newNonce, accountUrl }: Sender, { url, payload, accept }: Post, signal: AbortSignal): Promise<Reply> {
+  async post(
+    { newNonce, accountUrl }: Sender,
+    { url, payload, accept }: Post,
+    signal: AbortSignal,
+  ): Promise<AcmeReply> {
     const headers = { 'content-type': 'application/jose+json', ...(accept === undefined ? {} : { accept }) };
     const text = payload === undefined ? '' : JSON.stringify(payload);
     let nonce = this.#nonces.pop();
@@ -76,7 +80,7 @@ export class Channel {
     throw new AcmeError(kind, `the CA responded with status ${reply.status} instead of a nonce`, reply.retryAfterMs);
   }
 
-  async #send(request: HttpRequest): Promise<Reply> {
+  async #send(request: HttpRequest): Promise<AcmeReply> {
     const { url, signal } = request;
     if (!isHttpsUrl(url)) throw new AcmeError('rejected', "the CA's URL must be an https URL without credentials");
     signal.throwIfAborted();

@@ -2,13 +2,13 @@
 
 import { withChildSignal, withTimeout } from '../async/wait.ts';
 import { toErrorMessage } from '../log/log.ts';
-import { openSession, type Session } from './account.ts';
+import { type AcmeSession, openSession } from './account.ts';
 import { AcmeError, type Authority, CALL_TIMEOUT_MS, type Order, type RenewalWindow } from './authority.ts';
-import { Channel, type Post, type Reply } from './channel.ts';
+import { AcmeChannel, type AcmeReply, type Post } from './channel.ts';
 import { cleanText, isProblem } from './problems.ts';
 import { parseAuthorization, parseChain, parseLocation, parseOrder, parseRenewalWindow } from './responses.ts';
 import { createSigner, type Signer } from './signer.ts';
-import { createHttpsTransport, type Transport } from './transport.ts';
+import { type AcmeTransport, createHttpsTransport } from './transport.ts';
 
 export interface AcmeClientOptions {
   /** The URL of the CA's directory. */
@@ -25,26 +25,26 @@ export interface AcmeClientOptions {
 
 /** With both parts replaced, the client uses no I/O and no cryptography. */
 export interface AcmeClientParts {
-  readonly transport?: Transport;
+  readonly transport?: AcmeTransport;
   readonly signer?: Signer;
 }
 
 interface Call {
-  readonly session: Session;
+  readonly session: AcmeSession;
   readonly signal: AbortSignal;
 }
 
 export class AcmeClient implements Authority {
   readonly #options: AcmeClientOptions;
   readonly #signer: Signer;
-  readonly #channel: Channel;
-  #session: Session | undefined;
-  #connecting: Promise<Session> | undefined;
+  readonly #channel: AcmeChannel;
+  #session: AcmeSession | undefined;
+  #connecting: Promise<AcmeSession> | undefined;
 
   constructor(options: AcmeClientOptions, { transport, signer }: AcmeClientParts = {}) {
     this.#options = options;
     this.#signer = signer ?? createSigner(options.accountKey);
-    this.#channel = new Channel(transport ?? createHttpsTransport(options.ca), this.#signer, options.userAgent);
+    this.#channel = new AcmeChannel(transport ?? createHttpsTransport(options.ca), this.#signer, options.userAgent);
   }
 
   nowMs(): number {
@@ -131,7 +131,7 @@ export class AcmeClient implements Authority {
     }
   }
 
-  async #toOrder(call: Call, { body, retryAfterMs }: Reply, url: string): Promise<Order> {
+  async #toOrder(call: Call, { body, retryAfterMs }: AcmeReply, url: string): Promise<Order> {
     const order = { ...parseOrder(body, url), retryAfterMs };
     if (order.status !== 'invalid' || order.error !== undefined) return order;
     return { ...order, error: (await this.#findFailure(call, order)) ?? 'the CA gave no reason' };
@@ -150,12 +150,12 @@ export class AcmeClient implements Authority {
     return undefined;
   }
 
-  #post({ session, signal }: Call, post: Post): Promise<Reply> {
+  #post({ session, signal }: Call, post: Post): Promise<AcmeReply> {
     return this.#channel.post(session, post, signal);
   }
 
   /** Concurrent callers share one attempt, which has its own time limit. */
-  #connect(): Promise<Session> {
+  #connect(): Promise<AcmeSession> {
     this.#connecting ??= this.#limit((signal) => openSession(this.#channel, this.#options, signal))
       .then((session) => {
         this.#session = session;

@@ -5,7 +5,7 @@ import { withTimeout } from '../async/wait.ts';
 const QUERY_TIMEOUT_MS = 1_000;
 const RESOLVE_TIMEOUT_MS = 2_500;
 
-export interface ResolveOptions {
+export interface HostResolutionOptions {
   /** Replaces the system's name servers. */
   readonly nameServers?: readonly string[];
   /** Replaces the system's resolver, which also reads /etc/hosts. */
@@ -20,7 +20,7 @@ let lastLookup: Promise<unknown> = Promise.resolve();
 export async function resolveHost(
   host: string,
   signal: AbortSignal,
-  { nameServers, lookUp = lookUpInSystem, resolveTimeoutMs = RESOLVE_TIMEOUT_MS }: ResolveOptions,
+  { nameServers, lookUp = lookUpInSystem, resolveTimeoutMs = RESOLVE_TIMEOUT_MS }: HostResolutionOptions,
 ): Promise<string[] | undefined> {
   const resolver = new Resolver({ timeout: QUERY_TIMEOUT_MS, tries: 3 });
   if (nameServers !== undefined) resolver.setServers(nameServers);

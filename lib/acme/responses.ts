@@ -12,7 +12,7 @@ const ORDER_STATUSES = ['pending', 'ready', 'processing', 'valid', 'invalid'] as
 const AUTHORIZATION_STATUSES = ['pending', 'valid', 'invalid', 'deactivated', 'expired', 'revoked'] as const;
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
 
-export interface Directory {
+export interface AcmeDirectory {
   readonly newNonce: string;
   readonly newAccount: string;
   readonly newOrder: string;
@@ -34,7 +34,7 @@ export function isHttpsUrl(value: unknown): value is string {
   return username === '' && password === '';
 }
 
-export function parseDirectory(body: string): Directory {
+export function parseDirectory(body: string): AcmeDirectory {
   const { newNonce, newAccount, newOrder, renewalInfo, meta } = parseObject(body);
   return {
     newNonce: requireUrl(newNonce, 'directory', 'newNonce'),

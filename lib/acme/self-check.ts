@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 import { withChildSignal, withTimeout } from '../async/wait.ts';
 import { isForbiddenAddress } from '../net/forbidden-address.ts';
 import { readBody } from './read-body.ts';
-import { type ResolveOptions, resolveHost } from './resolve-host.ts';
+import { type HostResolutionOptions, resolveHost } from './resolve-host.ts';
 
 const CHECK_TIMEOUT_MS = 5_000;
 export const ANSWER_BYTES_MAX = 1_024;
@@ -26,7 +26,7 @@ export interface CheckOptions {
 }
 
 /** Lets tests stay on loopback. */
-export interface CheckOverrides extends ResolveOptions {
+export interface CheckOverrides extends HostResolutionOptions {
   readonly isForbidden?: (address: string) => boolean;
   readonly httpsPort?: number;
   readonly timeoutMs?: number;

@@ -22,10 +22,10 @@ export interface HttpResponse {
 }
 
 /** Sends one request, and follows no redirect. Rejects if there is no complete response. */
-export type Transport = (request: HttpRequest) => Promise<HttpResponse>;
+export type AcmeTransport = (request: HttpRequest) => Promise<HttpResponse>;
 
 /** `ca` replaces the default trust anchors. */
-export function createHttpsTransport(ca: string | undefined): Transport {
+export function createHttpsTransport(ca: string | undefined): AcmeTransport {
   const trust = ca === undefined ? {} : buildTrustOptions(ca);
   return async ({ method, url, headers, body, signal }) => {
     // Connections are not reused: if the CA closed one just then, there would be no telling whether an order was created.

@@ -8,7 +8,7 @@ type Lexeme =
   | { readonly kind: 'identifier' | 'string'; readonly value: string }
   /** A value that cannot be a key: a number, a boolean or a heredoc. */
   | { readonly kind: 'literal'; readonly value: string | number | boolean };
-export type Token = Lexeme & { readonly offset: number };
+export type HclToken = Lexeme & { readonly offset: number };
 
 const SPACE_OR_COMMENT = /[ \t\r\n]+|(?:#|\/\/)[^\n]*|\/\*.*?\*\//sy;
 const IDENTIFIER = /[\p{L}_][\p{L}\p{Nd}_.-]*/uy;
@@ -37,7 +37,7 @@ export class HclScanner {
     this.#text = text.replaceAll('\r\n', '\n');
   }
 
-  next(): Token {
+  next(): HclToken {
     while (this.#match(SPACE_OR_COMMENT));
     return { offset: this.#offset, ...this.#scanLexeme() };
   }

@@ -4,7 +4,7 @@
  */
 import { DEPTH_MAX, isTooDeep, TOO_DEEP_MESSAGE } from './depth.ts';
 import { FormatError } from './format-error.ts';
-import { HclScanner, type Token } from './hcl-scanner.ts';
+import { HclScanner, type HclToken } from './hcl-scanner.ts';
 import { parseJson } from './json.ts';
 
 type HclObject = Record<string, unknown>;
@@ -24,7 +24,7 @@ export function parseHcl(text: string): HclObject {
 
 class Parser {
   readonly #scanner: HclScanner;
-  #token: Token;
+  #token: HclToken;
 
   constructor(text: string) {
     this.#scanner = new HclScanner(text);
@@ -83,7 +83,7 @@ class Parser {
     return items;
   }
 
-  #accept(kind: Token['kind']): boolean {
+  #accept(kind: HclToken['kind']): boolean {
     if (this.#token.kind !== kind) return false;
     this.#token = this.#scanner.next();
     return true;

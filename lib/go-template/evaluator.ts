@@ -4,7 +4,7 @@ import { coerceArgument, coerceNil, evaluateNumberLiteral } from './arguments.ts
 import { excerpt, GoCallError } from './errors.ts';
 import { findMethod, getField } from './fields.ts';
 import type { ExecutionContext, GoFunction, Parameter } from './function.ts';
-import { type Command, formatNode, type Operand, type Pipeline, type Statement } from './nodes.ts';
+import { type CommandNode, formatNode, type Operand, type Pipeline, type Statement } from './nodes.ts';
 import { type GoValue, isTrue } from './values.ts';
 
 /** Sentinel for a command with no piped input. A piped nil still counts as input. */
@@ -16,7 +16,7 @@ const NO_ARGUMENTS: readonly Operand[] = [];
 interface Call {
   readonly name: ByteString;
   /** The node to report if the function fails. */
-  readonly node: Operand | Command;
+  readonly node: Operand | CommandNode;
   readonly args: readonly Operand[];
   /** The result of the previous command in the pipeline, which becomes the last argument. */
   readonly piped: GoValue | typeof NO_PIPED_INPUT;
@@ -31,7 +31,7 @@ export interface Variable {
 export class Evaluator<Context extends ExecutionContext> {
   /** Variables in scope, innermost last. */
   variables: Variable[] = [];
-  node: Operand | Command | Statement | undefined;
+  node: Operand | CommandNode | Statement | undefined;
   readonly #functions: ReadonlyMap<string, GoFunction<Context>>;
   readonly #context: Context;
 
@@ -68,7 +68,7 @@ export class Evaluator<Context extends ExecutionContext> {
     return this.variables.findLast((variable) => variable.name === name);
   }
 
-  #evalCommand(command: Command, dot: GoValue, piped: GoValue | typeof NO_PIPED_INPUT): GoValue {
+  #evalCommand(command: CommandNode, dot: GoValue, piped: GoValue | typeof NO_PIPED_INPUT): GoValue {
     const first = command.operands[0];
     const args = command.operands.length === 1 ? NO_ARGUMENTS : command.operands.slice(1);
     if (first.kind === 'function')

@@ -7,7 +7,7 @@ import { computePosition, excerpt, GoCallError, GoTemplateError } from './errors
 import { Evaluator } from './evaluator.ts';
 import type { ExecutionContext, GoFunction } from './function.ts';
 import { formatNode, type Statement } from './nodes.ts';
-import { Output } from './output.ts';
+import { TextCollector } from './output.ts';
 import type { ParsedTemplates } from './parser.ts';
 import { print } from './printf.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, getTypeName, isTrue } from './values.ts';
@@ -59,7 +59,7 @@ export class Executor<Context extends ExecutionContext> {
   readonly #template: ExecutableTemplate<Context>;
   readonly #context: Context;
   readonly #evaluator: Evaluator<Context>;
-  #output = new Output();
+  #output = new TextCollector();
   #depth = 0;
   /** Name of the currently executing template. */
   #name: ByteString;
@@ -80,7 +80,7 @@ export class Executor<Context extends ExecutionContext> {
   /** Returns a template's output without adding it to that of the calling template. */
   #capture(name: ByteString, dot: GoValue): ByteString {
     const outer = { output: this.#output, node: this.#evaluator.node };
-    this.#output = new Output();
+    this.#output = new TextCollector();
     try {
       this.#call(name, dot);
       const output = this.#output.read();

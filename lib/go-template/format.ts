@@ -7,7 +7,7 @@ import { formatFloat } from '../text/format-float.ts';
 import { encodeRune, isPrintable, RUNE_ERROR, RUNE_MAX, runeCount, truncateRunes } from '../text/runes.ts';
 import { canBackquote, quoteRune, quoteString } from './quote.ts';
 
-export interface Flags {
+export interface VerbFlags {
   width: number | undefined;
   precision: number | undefined;
   minus: boolean;
@@ -21,7 +21,7 @@ export interface Flags {
   sharpV: boolean;
 }
 
-export function createDefaultFlags(): Flags {
+export function createDefaultFlags(): VerbFlags {
   return {
     width: undefined,
     precision: undefined,
@@ -36,24 +36,24 @@ export function createDefaultFlags(): Flags {
 }
 
 /** Pads text to the field width on the left or right. Zero padding applies only on the left. */
-export function pad(text: ByteString, flags: Flags, zeros = flags.zero): ByteString {
+export function pad(text: ByteString, flags: VerbFlags, zeros = flags.zero): ByteString {
   if (flags.width === undefined) return text;
   const missing = flags.width - runeCount(text);
   if (missing <= 0) return text;
   return flags.minus ? text + ' '.repeat(missing) : (zeros ? '0' : ' ').repeat(missing) + text;
 }
 
-export function formatText(text: ByteString, flags: Flags): ByteString {
+export function formatText(text: ByteString, flags: VerbFlags): ByteString {
   return pad(flags.precision === undefined ? text : truncateRunes(text, flags.precision), flags);
 }
 
-export function formatQuoted(text: ByteString, flags: Flags): ByteString {
+export function formatQuoted(text: ByteString, flags: VerbFlags): ByteString {
   const truncated = flags.precision === undefined ? text : truncateRunes(text, flags.precision);
   return pad(flags.sharp && canBackquote(truncated) ? `\`${truncated}\`` : quoteString(truncated, flags.plus), flags);
 }
 
 /** Formats a string for `%x`, with two hex digits per byte. */
-export function formatHexText(text: ByteString, flags: Flags, upper: boolean): ByteString {
+export function formatHexText(text: ByteString, flags: VerbFlags, upper: boolean): ByteString {
   const bytes = flags.precision === undefined ? text : text.slice(0, flags.precision);
   let digits = Buffer.from(bytes, 'latin1').toString('hex');
   const prefix = flags.sharp && digits !== '' ? '0x' : '';
@@ -63,13 +63,13 @@ export function formatHexText(text: ByteString, flags: Flags, upper: boolean): B
 }
 
 /** Returns the sign prefix for a non-negative number. */
-function getPositiveSign(flags: Flags): string {
+function getPositiveSign(flags: VerbFlags): string {
   if (flags.plus) return '+';
   return flags.space ? ' ' : '';
 }
 
 /** Formats an integer for `%d`, `%b`, `%o`, `%O`, `%x` or `%X`. */
-export function formatInteger(value: bigint, base: 2 | 8 | 10 | 16, verb: string, flags: Flags): ByteString {
+export function formatInteger(value: bigint, base: 2 | 8 | 10 | 16, verb: string, flags: VerbFlags): ByteString {
   const { width, precision, minus, zero, sharp } = flags;
   if (precision === 0 && value === 0n) return pad('', flags, false);
   const sign = value < 0n ? '-' : getPositiveSign(flags);
@@ -86,16 +86,16 @@ function toCodePoint(value: bigint): number {
   return value < 0n || value > BigInt(RUNE_MAX) ? RUNE_ERROR : Number(value);
 }
 
-export function formatCharacter(value: bigint, flags: Flags): ByteString {
+export function formatCharacter(value: bigint, flags: VerbFlags): ByteString {
   return pad(encodeRune(toCodePoint(value)), flags);
 }
 
-export function formatQuotedCharacter(value: bigint, flags: Flags): ByteString {
+export function formatQuotedCharacter(value: bigint, flags: VerbFlags): ByteString {
   return pad(quoteRune(toCodePoint(value), flags.plus), flags);
 }
 
 /** Formats a code point for `%U`, such as U+0078. With the `#` flag, also appends the character. */
-export function formatUnicode(value: bigint, flags: Flags): ByteString {
+export function formatUnicode(value: bigint, flags: VerbFlags): ByteString {
   const unsigned = BigInt.asUintN(64, value);
   const digits = unsigned
     .toString(16)
@@ -119,7 +119,7 @@ function applySharpFlag(text: string, verb: string, precision: number | undefine
   return text[0] + withDecimalPoint + '0'.repeat(Math.max(0, (precision ?? 6) - counted.length - zero)) + tail;
 }
 
-export function formatNumber(value: number, verb: string, flags: Flags, fallback?: number): ByteString {
+export function formatNumber(value: number, verb: string, flags: VerbFlags, fallback?: number): ByteString {
   const precision = flags.precision ?? fallback;
   let text = formatFloat(value, verb === 'v' ? 'g' : verb, precision);
   if (!Number.isFinite(value)) {

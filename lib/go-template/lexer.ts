@@ -29,7 +29,7 @@ export type TokenKind =
   | 'end of file'
   | 'error';
 
-export interface Token {
+export interface LexerToken {
   readonly kind: TokenKind;
   /** The token's text, or the message for an `error` token. */
   readonly text: ByteString;
@@ -49,14 +49,14 @@ const NUMBER =
 
 class Lexer {
   readonly #source: ByteString;
-  readonly #tokens: Token[] = [];
+  readonly #tokens: LexerToken[] = [];
   #offset = 0;
 
   constructor(source: ByteString) {
     this.#source = source;
   }
 
-  run(): Token[] {
+  run(): LexerToken[] {
     while (this.#lexText() && this.#lexAction()) {}
     if (this.#tokens.at(-1)?.kind !== 'error') this.#push('end of file', '', this.#source.length);
     return this.#tokens;
@@ -216,6 +216,6 @@ class Lexer {
 }
 
 /** Returns all tokens. The last one is `end of file` or `error`. */
-export function lex(source: ByteString): Token[] {
+export function lex(source: ByteString): LexerToken[] {
   return new Lexer(source).run();
 }

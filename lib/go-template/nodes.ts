@@ -22,7 +22,7 @@ export type Operand =
   | Pipeline;
 
 /** A function or value, and its arguments. */
-export interface Command extends Positioned {
+export interface CommandNode extends Positioned {
   readonly kind: 'command';
   readonly operands: readonly [Operand, ...Operand[]];
 }
@@ -32,7 +32,7 @@ export interface Pipeline extends Positioned {
   /** Variables that receive the result: existing ones (`=`) if `assigns` is true, otherwise new ones (`:=`). */
   readonly variables: readonly ByteString[];
   readonly assigns: boolean;
-  readonly commands: readonly Command[];
+  readonly commands: readonly CommandNode[];
 }
 
 export type Statement =
@@ -56,7 +56,7 @@ function formatOperand(operand: Operand): ByteString {
 }
 
 /** Formats an expression as Go's error messages do, with a single space between operands. */
-export function formatNode(node: Operand | Command | Statement): ByteString {
+export function formatNode(node: Operand | CommandNode | Statement): ByteString {
   switch (node.kind) {
     case 'text':
     case 'break':

@@ -3,7 +3,7 @@ import type { ByteString } from '../../core/util/bytes.ts';
 const PIECES_PER_CHUNK = 1_024;
 
 /** Collects a template's output. With `+=`, V8 would keep every piece alive until the render ends. */
-export class Output {
+export class TextCollector {
   length = 0;
   #chunks: ByteString = '';
   #pieces: ByteString[] = [];

@@ -4,9 +4,9 @@
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { computePosition, excerpt, GoTemplateError } from './errors.ts';
-import { lex, type Token, type TokenKind } from './lexer.ts';
+import { type LexerToken, lex, type TokenKind } from './lexer.ts';
 import { parseCharacter, parseNumber, unquoteString } from './literals.ts';
-import type { Command, Operand, Pipeline, Statement } from './nodes.ts';
+import type { CommandNode, Operand, Pipeline, Statement } from './nodes.ts';
 
 /** Maximum nesting depth of parentheses and blocks. */
 export const NESTING_MAX = 500;
@@ -47,7 +47,7 @@ interface Body {
 class Parser {
   readonly #source: ByteString;
   readonly #options: ParserOptions;
-  readonly #tokens: readonly Token[];
+  readonly #tokens: readonly LexerToken[];
   readonly #templates = new Map<ByteString, readonly Statement[]>();
   #nextIndex = 0;
   /** Index of the furthest token read so far. Go reports errors at this position. */
@@ -85,30 +85,30 @@ class Parser {
     throw new GoTemplateError(`${this.#options.file}:${line}:${column}: ${message}`);
   }
 
-  #peek(): Token {
+  #peek(): LexerToken {
     this.#furthestIndex = Math.max(this.#furthestIndex, this.#nextIndex);
     return this.#tokens[this.#nextIndex]!;
   }
 
-  #nextToken(): Token {
+  #nextToken(): LexerToken {
     const token = this.#peek();
     if (token.kind === 'error') this.#fail(token.text);
     if (token.kind !== 'end of file') this.#nextIndex++;
     return token;
   }
 
-  #skipSpace(): Token {
+  #skipSpace(): LexerToken {
     while (this.#peek().kind === 'space') this.#nextIndex++;
     return this.#peek();
   }
 
-  #failUnexpected(token: Token, context: string): never {
+  #failUnexpected(token: LexerToken, context: string): never {
     if (token.kind === 'error') this.#fail(token.text);
     const description = token.kind === 'end of file' ? 'the end of the file' : JSON.stringify(excerpt(token.text));
     this.#fail(`unexpected ${description} in ${context}`);
   }
 
-  #expect(kind: TokenKind, context: string): Token {
+  #expect(kind: TokenKind, context: string): LexerToken {
     const token = this.#skipSpace();
     if (token.kind !== kind) this.#failUnexpected(token, context);
     return this.#nextToken();
@@ -191,7 +191,7 @@ class Parser {
     return { kind: 'action', at: word.at, pipeline: this.#parsePipeline('an action', 'close') };
   }
 
-  #parseKeyword(word: Token): Statement | 'end' | 'else' {
+  #parseKeyword(word: LexerToken): Statement | 'end' | 'else' {
     switch (word.text) {
       case 'end':
         this.#expect('close', '{{end}}');
@@ -263,7 +263,7 @@ class Parser {
   #parsePipeline(context: string, end: 'close' | 'right paren'): Pipeline {
     const { at } = this.#skipSpace();
     const { variables, isAssignment } = this.#parseDeclarations(context);
-    const commands: Command[] = [];
+    const commands: CommandNode[] = [];
     for (;;) {
       const token = this.#skipSpace();
       if (token.kind === end) {
@@ -306,7 +306,7 @@ class Parser {
     }
   }
 
-  #parseCommand(): Command {
+  #parseCommand(): CommandNode {
     const { at } = this.#skipSpace();
     const operands: Operand[] = [];
     for (;;) {

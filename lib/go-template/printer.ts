@@ -6,7 +6,6 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
 import {
   createDefaultFlags,
-  type Flags,
   formatCharacter,
   formatHexText,
   formatInteger,
@@ -16,6 +15,7 @@ import {
   formatText,
   formatUnicode,
   pad,
+  type VerbFlags,
 } from './format.ts';
 import { GoTime } from './time.ts';
 import { GoComplex, GoInteger, GoList, GoMap, GoStruct, type GoValue, getTypeName } from './values.ts';
@@ -24,7 +24,7 @@ const BASES: Readonly<Record<string, 2 | 8 | 10 | 16>> = { b: 2, o: 8, O: 8, d: 
 
 export class Printer {
   text: ByteString = '';
-  flags: Flags = createDefaultFlags();
+  flags: VerbFlags = createDefaultFlags();
   readonly #budget: Budget;
 
   constructor(budget: Budget) {

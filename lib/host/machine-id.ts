@@ -2,13 +2,13 @@
 import { createHmac } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 
-export interface Machine {
+export interface MachineIdentity {
   readonly host: string;
   readonly machineId: string | undefined;
 }
 
 /** Returns the form in which a state directory records its machine. machine-id(5) recommends a keyed hash of the ID. */
-export function toOrigin({ host, machineId }: Machine): { host: string; machine: string | undefined } {
+export function toOrigin({ host, machineId }: MachineIdentity): { host: string; machine: string | undefined } {
   return { host, machine: machineId && createHmac('sha256', machineId).update('roster').digest('hex') };
 }
 
@@ -18,7 +18,7 @@ export function toOrigin({ host, machineId }: Machine): { host: string; machine:
  */
 export function classifyOrigin(
   origin: Readonly<Record<string, unknown>>,
-  current: Machine,
+  current: MachineIdentity,
 ): 'own' | 'unsure' | 'copied' {
   const { host, machine } = toOrigin(current);
   if (machine === undefined || typeof origin.machine !== 'string' || origin.machine === machine) return 'own';

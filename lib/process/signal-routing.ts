@@ -28,7 +28,7 @@ export interface RoutingOptions {
   readonly traps: 'interrupt' | 'delegate';
 }
 
-export interface Route {
+interface Route {
   readonly recipients: readonly number[];
   readonly isHandled: boolean;
 }

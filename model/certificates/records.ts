@@ -62,7 +62,7 @@ export interface OrderRecord {
 }
 
 /** A renderer that can read the account. Attached to a lease. */
-export interface Member {
+export interface CertificateGroupMember {
   readonly node: string;
   /** Omitted, like `domains`, without `--acme-email`. */
   readonly directory?: string;
@@ -79,7 +79,7 @@ export interface RecordContents {
   readonly account: Register<Account>;
   readonly limits: LimitState;
   readonly orders: OrderRecord;
-  readonly members: Member;
+  readonly members: CertificateGroupMember;
 }
 
 export type RecordContent = RecordContents[RecordKind];

@@ -11,16 +11,16 @@ import {
 } from './key-path.ts';
 
 /** Numbers and booleans are kept as their source text. */
-export type DocumentNode = string | null | DocumentNode[] | Map<string, DocumentNode>;
+type DocumentNode = string | null | DocumentNode[] | Map<string, DocumentNode>;
 
-export interface Entry extends KeyPath {
+export interface DocumentEntry extends KeyPath {
   /** Empty for a marker. */
   readonly value: string;
 }
 
 /** `names` controls whether `a.b[0]` is a single name, or a path as in Java properties and Spring. */
-export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Entry[] {
-  const entries: Entry[] = [];
+export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): DocumentEntry[] {
+  const entries: DocumentEntry[] = [];
   const visit = (node: DocumentNode, steps: readonly PathStep[]): void => {
     if (typeof node === 'string') entries.push({ steps, value: node });
     else if (node === null) entries.push({ steps, marker: 'null', value: '' });
@@ -49,7 +49,7 @@ export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Ent
  * A tree cannot hold both `a.b` and `a.b.c`, so, like Spring's server, this makes `b.c` a sibling of `b`. `all`
  * includes the other layers. Returns a function that converts an entry.
  */
-export function createCollisionResolver(all: readonly Entry[]): (entry: Entry) => Entry {
+export function createCollisionResolver(all: readonly DocumentEntry[]): (entry: DocumentEntry) => DocumentEntry {
   const values = new Set(all.filter(({ marker }) => !marker).map(({ steps }) => formatPropertyName(steps)));
   return (entry) => {
     const steps: PathStep[] = [];
@@ -64,7 +64,7 @@ export function createCollisionResolver(all: readonly Entry[]): (entry: Entry) =
 }
 
 /** Returns a value that a reader would lose, because other entries are nested under it or have the same name. */
-export function findShadowedValue(entries: readonly Entry[]): Entry | undefined {
+export function findShadowedValue(entries: readonly DocumentEntry[]): DocumentEntry | undefined {
   const encodePath = (steps: readonly PathStep[]): string => JSON.stringify(steps.map(({ name }) => name));
   const parents = new Set(entries.flatMap(({ steps }) => steps.map((_, at) => encodePath(steps.slice(0, at)))));
   const leaves = entries.filter(({ marker }) => marker !== 'list');
@@ -76,7 +76,7 @@ export function findShadowedValue(entries: readonly Entry[]): Entry | undefined 
   });
 }
 
-export function toKeys(entries: Iterable<Entry>): Map<string, string> {
+export function toKeys(entries: Iterable<DocumentEntry>): Map<string, string> {
   return new Map(Array.from(entries, (entry) => [formatKey(entry), entry.value]));
 }
 

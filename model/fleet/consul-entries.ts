@@ -13,7 +13,7 @@ export const SERVER_SERVICE = 'consul';
 /** Consul's RPC port. Clients only display it. */
 export const SERVER_PORT = 8300;
 
-export interface Entry {
+export interface ConsulEntry {
   readonly node: CatalogNode;
   readonly instance: CatalogInstance;
 }
@@ -36,7 +36,7 @@ export function listSerfChecks(
   return [isHeld || instance?.held ? SERF_HELD : SERF_CRITICAL];
 }
 
-export function isPassing({ node, instance }: Entry): boolean {
+export function isPassing({ node, instance }: ConsulEntry): boolean {
   return computeConsulStatus(instance) === 'passing' && !listSerfChecks(node, instance).includes(SERF_CRITICAL);
 }
 
@@ -72,5 +72,5 @@ export function sortBy<T>(items: readonly T[], toKey: (item: T) => string): read
     .map(({ item }) => item);
 }
 
-export const sortEntries = (entries: readonly Entry[]): readonly Entry[] =>
+export const sortEntries = (entries: readonly ConsulEntry[]): readonly ConsulEntry[] =>
   sortBy(entries, ({ node, instance }) => `${node.name}\0${resolveConsulId(instance)}\0${instance.name}`);

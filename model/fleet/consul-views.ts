@@ -11,7 +11,7 @@ import {
 } from '../services/consul-view.ts';
 import { parseWeightAttribute } from '../services/instance.ts';
 import { type CatalogNode, deriveNodeId } from './catalog-node.ts';
-import { type Entry, listSerfChecks, sortBy } from './consul-entries.ts';
+import { type ConsulEntry, listSerfChecks, sortBy } from './consul-entries.ts';
 
 export type CheckView = ReturnType<typeof toCheckView>;
 
@@ -78,7 +78,7 @@ export function toServiceView(instance: CatalogInstance) {
 }
 
 /** Builds an entry for `catalog/service/NAME`. */
-export function toCatalogView({ node, instance }: Entry, datacenter: string) {
+export function toCatalogView({ node, instance }: ConsulEntry, datacenter: string) {
   const service = toServiceView(instance);
   return {
     ID: getNodeId(node),
@@ -105,7 +105,7 @@ export function toCatalogView({ node, instance }: Entry, datacenter: string) {
 }
 
 /** Builds an entry for `health/service/NAME`. */
-export function toHealthView(entry: Entry, datacenter: string): object {
+export function toHealthView(entry: ConsulEntry, datacenter: string): object {
   const { node, instance } = entry;
   return { Node: toNodeView(node, datacenter), Service: toServiceView(instance), Checks: toEntryCheckViews(entry) };
 }
@@ -114,7 +114,7 @@ export function toHealthView(entry: Entry, datacenter: string): object {
  * Uses the node checks stored with the instance, since those explain its state. They also have its indexes, which
  * unlike the node's are the same on every reader.
  */
-export function toEntryCheckViews(entry: Entry): CheckView[] {
+export function toEntryCheckViews(entry: ConsulEntry): CheckView[] {
   const { node, instance } = entry;
   const indexes = { CreateIndex: instance.created, ModifyIndex: instance.modified };
   const nodeChecks = [...listNodeChecks(instance), ...listSerfChecks(node, instance)];
@@ -128,7 +128,7 @@ export function toNodeCheckViews(node: CatalogNode): CheckView[] {
   return [...node.checks, ...listSerfChecks(node)].map((check) => toCheckView(check, node));
 }
 
-export function toServiceCheckViews({ node, instance }: Entry): CheckView[] {
+export function toServiceCheckViews({ node, instance }: ConsulEntry): CheckView[] {
   return listServiceChecks(instance).map((check) => toCheckView(check, node, instance));
 }
 

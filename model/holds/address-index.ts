@@ -7,7 +7,7 @@ import { isUsable } from '../services/catalog.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import { listServedGroups } from './groups.ts';
 import type { InstanceList } from './instance-list.ts';
-import type { Registration, TrackedInstance } from './tracked-instance.ts';
+import type { StoredRegistration, TrackedInstance } from './tracked-instance.ts';
 
 export const formatAddress = (instance: Instance): string => `${instance.protocol}/${formatEndpoint(instance)}`;
 
@@ -37,7 +37,7 @@ export class AddressIndex {
   }
 
   /** Finds the instances that previously used a new registration's address under a different lease. */
-  *findPredecessors({ instance, lease, created }: Registration): Iterable<[TrackedInstance, InstanceList]> {
+  *findPredecessors({ instance, lease, created }: StoredRegistration): Iterable<[TrackedInstance, InstanceList]> {
     if (instance.port === 0) return;
     for (const [other, list] of this.#list(formatAddress(instance))) {
       const isSame = other.instance.name === instance.name && other.instance.id === instance.id;

@@ -12,7 +12,7 @@ import { ALL_SERVICES, HoldRecords, type RecordPrefix, type RecordRange } from '
 import { InstanceList } from './instance-list.ts';
 import { MarkerHorizon } from './marker-horizon.ts';
 import type { HoldPolicy } from './retention.ts';
-import { type InstanceChange, type Registration, type StoredValue, TrackedInstance } from './tracked-instance.ts';
+import { type InstanceChange, type StoredRegistration, type StoredValue, TrackedInstance } from './tracked-instance.ts';
 
 export type { InstanceChange };
 
@@ -57,7 +57,7 @@ export function splitInstanceKey(key: string): InstanceKey | undefined {
 export function parseRegistration(
   { prefix, name, id }: InstanceKey,
   stored: StoredValue,
-): Registration | InvalidRecord {
+): StoredRegistration | InvalidRecord {
   const { value, lease, created, modified } = stored;
   const record = parseInstanceRecord(`${name}/${id}`, value);
   if (record instanceof InvalidRecord) return record;
@@ -110,7 +110,7 @@ export class CatalogState {
   }
 
   /** `isKnownReset` is true if the record comes from the first list after a restore or rebuild. */
-  put(record: Registration, nowMs: number, isKnownReset = false): void {
+  put(record: StoredRegistration, nowMs: number, isKnownReset = false): void {
     const { prefix, instance, lease, value, modified } = record;
     const known = this.findList({ prefix, name: instance.name })?.instances.get(instance.id);
     const old = known?.records.find((existing) => existing.prefix === prefix);
@@ -156,7 +156,7 @@ export class CatalogState {
    * Handles a record that a lagging watch delivers after the store has dropped it. The record is never listed as
    * registered.
    */
-  skip(record: Registration): void {
+  skip(record: StoredRegistration): void {
     const list = this.findList({ prefix: record.prefix, name: record.instance.name });
     const tracked = list?.instances.get(record.instance.id);
     if (list === undefined || tracked === undefined) return;
@@ -165,7 +165,7 @@ export class CatalogState {
   }
 
   /** Finds or adds the instance for a record, without storing the record. */
-  track(record: Registration): [InstanceList, TrackedInstance] {
+  track(record: StoredRegistration): [InstanceList, TrackedInstance] {
     const { name, id } = record.instance;
     let list = this.findList({ prefix: record.prefix, name });
     if (list === undefined) {
@@ -313,7 +313,7 @@ const isProtected = ({ mark, instance }: TrackedInstance): boolean =>
   mark !== undefined && mark.state !== 'retracted' && isUsable(instance);
 
 /** A mirror whose keys have all expired cannot detect a restore, but the instance remembers its last revision. */
-const predatesExpiry = ({ modified }: Registration, { isMissing, lastRecords }: TrackedInstance): boolean =>
+const predatesExpiry = ({ modified }: StoredRegistration, { isMissing, lastRecords }: TrackedInstance): boolean =>
   isMissing && lastRecords.some((last) => modified < last.modified);
 
 /**

@@ -54,7 +54,7 @@ interface ProbedState extends MissingState {
   readonly isProbed: boolean;
 }
 
-export type InstanceState =
+export type HoldState =
   /** At least one of its keys is in the store. */
   | { readonly kind: 'registered' }
   /**
@@ -85,7 +85,7 @@ interface Verdict {
   readonly needsProbe: boolean;
 }
 
-export type InstanceEvent =
+export type HoldEvent =
   | Verdict
   | { readonly kind: 'registered' }
   | { readonly kind: 'missing'; readonly nowMs: number }
@@ -95,10 +95,10 @@ export type InstanceEvent =
   | { readonly kind: 'unneeded' }
   | { readonly kind: 'probed'; readonly isOpen: boolean };
 
-export const REGISTERED: InstanceState = { kind: 'registered' };
+export const REGISTERED: HoldState = { kind: 'registered' };
 
 /** An event with no transition from the current state is ignored. */
-export function transition(state: InstanceState, event: InstanceEvent): InstanceState {
+export function transition(state: HoldState, event: HoldEvent): HoldState {
   switch (event.kind) {
     case 'registered':
       return REGISTERED;
@@ -122,10 +122,6 @@ export function transition(state: InstanceState, event: InstanceEvent): Instance
 }
 
 /** Enforces invariant 4. */
-function relist(
-  kind: 'held' | 'recentReserve',
-  { sinceMs }: MissingState,
-  { nowMs, needsProbe }: Verdict,
-): InstanceState {
+function relist(kind: 'held' | 'recentReserve', { sinceMs }: MissingState, { nowMs, needsProbe }: Verdict): HoldState {
   return { kind, sinceMs, isHidden: needsProbe && nowMs - sinceMs >= SIMULTANEOUS_MS, isProbed: false };
 }

@@ -5,7 +5,7 @@
  * outage, including instances that have since expired. A group is the whole service, a tag or a zone.
  */
 import type { Instance } from '../services/instance.ts';
-import { countGroups, type Group, isZone, listGroups, listServedGroups, WHOLE_SERVICE } from './groups.ts';
+import { countGroups, type HoldGroup, isZone, listGroups, listServedGroups, WHOLE_SERVICE } from './groups.ts';
 import type { TrackedInstance } from './tracked-instance.ts';
 
 /**
@@ -69,7 +69,7 @@ export function fillVacancies(held: MissingInstances, baseline: Instances, servi
 }
 
 /** Instance counts by group, for all instances and for those that receive traffic. */
-type GroupCounts = Readonly<Record<'all' | 'weighted', Map<Group, number>>>;
+type GroupCounts = Readonly<Record<'all' | 'weighted', Map<HoldGroup, number>>>;
 
 function countByGroup(instances: Instances, counts?: GroupCounts): GroupCounts {
   return {
@@ -82,7 +82,7 @@ function countByGroup(instances: Instances, counts?: GroupCounts): GroupCounts {
  * An instance with weight 0 cannot replace one that receives traffic. A group newer than the baseline has room for one
  * instance.
  */
-function hasVacancy({ weight }: Instance, group: Group, sizes: GroupCounts, filled: GroupCounts): boolean {
+function hasVacancy({ weight }: Instance, group: HoldGroup, sizes: GroupCounts, filled: GroupCounts): boolean {
   const kind = weight === 0 ? 'all' : 'weighted';
   return (filled[kind].get(group) ?? 0) < (sizes[kind].get(group) ?? 1);
 }

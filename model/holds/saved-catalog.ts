@@ -5,9 +5,9 @@ import { isWriter } from '../services/hold-marker.ts';
 import { type Instance, parseInstanceDocument } from '../services/instance.ts';
 import { type CatalogState, type InstanceKey, parseRegistration } from './catalog-state.ts';
 import type { InstanceList } from './instance-list.ts';
-import { type InstanceState, REGISTERED } from './instance-state.ts';
+import { type HoldState, REGISTERED } from './instance-state.ts';
 import type { Mark } from './mark.ts';
-import type { CatalogInstance, Registration, StoredValue, TrackedInstance } from './tracked-instance.ts';
+import type { CatalogInstance, StoredRegistration, StoredValue, TrackedInstance } from './tracked-instance.ts';
 
 const FORMAT_VERSION = 1;
 export const CHUNK_CHARS = 128 * 1024;
@@ -100,7 +100,7 @@ function toSavedAbsence({ state, isHidden, isReserve }: TrackedInstance): SavedA
   return { sinceMs: state.sinceMs, phase: PHASES[state.kind], isListed: !isHidden, ...(isReserve && { isReserve }) };
 }
 
-function restoreState(absence: SavedAbsence | undefined, nowMs: number): InstanceState {
+function restoreState(absence: SavedAbsence | undefined, nowMs: number): HoldState {
   if (absence === undefined) return REGISTERED;
   const { phase, isListed, isReserve } = absence;
   // The clock may have been set back.
@@ -111,7 +111,7 @@ function restoreState(absence: SavedAbsence | undefined, nowMs: number): Instanc
   return { kind, sinceMs, isHidden: !isListed, isProbed: false };
 }
 
-function toSavedRecord({ prefix, value, lease, created, modified }: Registration): SavedRecord {
+function toSavedRecord({ prefix, value, lease, created, modified }: StoredRegistration): SavedRecord {
   return { prefix, value, lease, created, modified };
 }
 
@@ -166,7 +166,7 @@ export function restoreCatalog(
       const registrations = records
         .filter(({ prefix }) => isRead({ prefix, name, id }))
         .map((stored) => parseRegistration({ prefix: stored.prefix, name, id }, stored))
-        .filter((registration): registration is Registration => !(registration instanceof InvalidRecord));
+        .filter((registration): registration is StoredRegistration => !(registration instanceof InvalidRecord));
       const [first] = registrations;
       if (first === undefined) continue;
       const [list, tracked] = state.track(first);

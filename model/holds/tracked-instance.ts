@@ -2,7 +2,7 @@
 import { isUsable } from '../services/catalog.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
-import { type InstanceEvent, type InstanceState, REGISTERED, transition } from './instance-state.ts';
+import { type HoldEvent, type HoldState, REGISTERED, transition } from './instance-state.ts';
 import { type Mark, type MarkerFacts, updateMark } from './mark.ts';
 
 /**
@@ -26,7 +26,7 @@ export interface StoredValue {
   readonly modified: number;
 }
 
-export interface Registration extends InstanceRecord, StoredValue {
+export interface StoredRegistration extends InstanceRecord, StoredValue {
   readonly instance: CatalogInstance;
   /** The layout's prefix, with a trailing slash. */
   readonly prefix: string;
@@ -49,24 +49,24 @@ export type InstanceChange = readonly [before: CatalogInstance | undefined, afte
 export class TrackedInstance {
   #state = REGISTERED;
   #mark: Mark | undefined;
-  #records: readonly Registration[] = [];
-  #lastRecords: readonly Registration[];
-  #record: Registration;
+  #records: readonly StoredRegistration[] = [];
+  #lastRecords: readonly StoredRegistration[];
+  #record: StoredRegistration;
   #isFromDisk = false;
   #restoreProbation: { readonly untilMs: number; readonly horizonMs: number } | undefined;
-  #suspectRecord: Registration | undefined;
+  #suspectRecord: StoredRegistration | undefined;
   #supersededMs = Number.NEGATIVE_INFINITY;
   #wasMarked = false;
   #detailsUntilMs = 0;
   #heldView: CatalogInstance | undefined;
   #publishedView: CatalogInstance | undefined;
 
-  constructor(record: Registration) {
+  constructor(record: StoredRegistration) {
     this.#record = record;
     this.#lastRecords = [record];
   }
 
-  get state(): InstanceState {
+  get state(): HoldState {
     return this.#state;
   }
 
@@ -75,17 +75,17 @@ export class TrackedInstance {
   }
 
   /** The records currently in the store, one per layout. */
-  get records(): readonly Registration[] {
+  get records(): readonly StoredRegistration[] {
     return this.#records;
   }
 
   /** Like `records`, but retained after the last record is deleted. */
-  get lastRecords(): readonly Registration[] {
+  get lastRecords(): readonly StoredRegistration[] {
     return this.#lastRecords;
   }
 
   /** The record that outputs show. */
-  get record(): Registration {
+  get record(): StoredRegistration {
     return this.#record;
   }
 
@@ -166,11 +166,11 @@ export class TrackedInstance {
   }
 
   /** Applies a state transition. Apart from {@link restore}, this is the only way the state changes. */
-  apply(event: InstanceEvent): void {
+  apply(event: HoldEvent): void {
     this.#state = transition(this.#state, event);
   }
 
-  restore(records: readonly Registration[], mark: Mark | undefined, state: InstanceState): void {
+  restore(records: readonly StoredRegistration[], mark: Mark | undefined, state: HoldState): void {
     this.#lastRecords = records;
     this.#mark = mark;
     this.#state = state;
@@ -182,7 +182,7 @@ export class TrackedInstance {
   }
 
   /** `isReset` is true if the record may come from a backup. Any other write proves that the instance is alive. */
-  put(record: Registration, isReset: boolean): void {
+  put(record: StoredRegistration, isReset: boolean): void {
     if (!isReset) this.#restoreProbation = undefined;
     this.delete(record.prefix);
     // A spread would leave room for 16 more records.
@@ -197,7 +197,7 @@ export class TrackedInstance {
   }
 
   /** Adopts the lease of a later registration that has also ended, so that its marker applies. */
-  skipToRegistration(record: Registration): void {
+  skipToRegistration(record: StoredRegistration): void {
     const isSame = isUsable(record.instance) && formatEndpoint(record.instance) === formatEndpoint(this.instance);
     if (isSame && this.#records.length === 0) this.#lastRecords = [record];
   }
@@ -216,11 +216,11 @@ export class TrackedInstance {
   }
 
   /** Defers a failure or drain record that a restore may have brought back, until the store changes that key. */
-  deferSuspectRecord(record: Registration): void {
+  deferSuspectRecord(record: StoredRegistration): void {
     this.#suspectRecord = record;
   }
 
-  takeSuspectRecord(): Registration | undefined {
+  takeSuspectRecord(): StoredRegistration | undefined {
     const record = this.#suspectRecord;
     this.#suspectRecord = undefined;
     return record;
@@ -256,7 +256,7 @@ export class TrackedInstance {
       this.#restoreProbation = undefined;
   }
 
-  #shouldKeepDetails(latest: Registration, nowMs: number): boolean {
+  #shouldKeepDetails(latest: StoredRegistration, nowMs: number): boolean {
     const { layout, instance } = this.#record;
     const losesDetails = this.#wasMarked && layout === 'json' && latest.layout === 'address' && isUsable(instance);
     if (losesDetails && formatEndpoint(instance) === formatEndpoint(latest.instance)) {

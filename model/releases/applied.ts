@@ -4,7 +4,7 @@
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { sha256 } from '../sha256.ts';
-import { type Entry, listEntries, readIfPermitted, type Store, type Write } from '../store.ts';
+import { listEntries, readIfPermitted, type Store, type StoreEntry, type Write } from '../store.ts';
 
 const RECORDS_PREFIX = '/roster/apply/';
 /** Records for `apply` without --name. Followed by the prefix. */
@@ -34,7 +34,7 @@ export function buildOwnershipWrite(name: string, prefix: ByteText, { key, value
  * Resolves with a predicate for whether a key is unchanged since any `apply` left it, under any name and prefix. A
  * team's publisher can read only the records for `prefix` under the default name.
  */
-export async function loadManagedPredicate(store: Store, prefix: ByteText): Promise<(entry: Entry) => boolean> {
+export async function loadManagedPredicate(store: Store, prefix: ByteText): Promise<(entry: StoreEntry) => boolean> {
   // A record's key has an extra slash wherever the prefix ended.
   const identify = (key: ByteText, record: string): string => record + key.split('/').filter(Boolean).join('/');
   const records =

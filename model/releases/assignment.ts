@@ -2,7 +2,7 @@
 import type { ByteText } from '../byte-text.ts';
 import type { Rejection } from '../release-report.ts';
 import type { Store } from '../store.ts';
-import { type Instance, isCanary } from './canary.ts';
+import { type CanaryCandidate, isCanary } from './canary.ts';
 import { formatReleaseKey } from './key-layout.ts';
 import { parseRelease, type ReleaseRecord } from './release.ts';
 import { getStableRelease, type ReleaseState } from './state.ts';
@@ -17,7 +17,7 @@ export interface Assignment {
   readonly canary: number | undefined;
 }
 
-export function assignRelease(state: ReleaseState, instance: Instance): Assignment {
+export function assignRelease(state: ReleaseState, instance: CanaryCandidate): Assignment {
   const isSelected = state.kind === 'canary' && isCanary(state.canary, state.prefix, instance);
   return { stable: getStableRelease(state), canary: isSelected ? state.canary.release : undefined };
 }
@@ -65,7 +65,7 @@ export function isSameApplication(prefix: string, other: string): boolean {
   return a === b;
 }
 
-export interface Attempt {
+interface Attempt {
   /** Why the instance rejected the canary and fell back to the keys. */
   readonly canaryError: string | undefined;
   /** Why the instance cannot use the values it ended up with. */

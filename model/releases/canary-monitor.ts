@@ -14,7 +14,7 @@ export type CanaryFault =
   | { readonly kind: 'rejected'; readonly name: string; readonly why: string }
   | { readonly kind: 'restarted' | 'vanished' | 'unhealthy' | 'not-applied'; readonly name: string };
 
-export type CanaryVerdict =
+type CanaryVerdict =
   | { readonly kind: 'failed'; readonly fault: CanaryFault }
   /** The period restarts once these instances are ready. */
   | { readonly kind: 'waiting'; readonly names: readonly string[] }

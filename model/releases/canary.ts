@@ -8,7 +8,7 @@ import { ReleaseError } from './errors.ts';
 import type { CanaryRecord } from './release.ts';
 
 /** An application or a renderer. */
-export interface Instance {
+export interface CanaryCandidate {
   /** Unique among the subscribers of a configuration. */
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -32,7 +32,11 @@ function hashInstance(prefix: ByteText, release: number, name: string): string {
   return sha256(`${prefix} ${release} ${encodeUtf8(name)}`).slice(0, HASH_DIGITS);
 }
 
-export function isCanary({ release, upTo, labels = {} }: CanaryRecord, prefix: ByteText, instance: Instance): boolean {
+export function isCanary(
+  { release, upTo, labels = {} }: CanaryRecord,
+  prefix: ByteText,
+  instance: CanaryCandidate,
+): boolean {
   if (upTo !== undefined) return hashInstance(prefix, release, instance.name) <= upTo;
   return Object.entries(labels).every(([label, value]) => {
     return value === (label === 'instance' ? instance.name : instance.labels[label]);
@@ -52,7 +56,7 @@ export function selectCanaries(
   selector: CanarySelector,
   prefix: ByteText,
   release: number,
-  instances: readonly Instance[],
+  instances: readonly CanaryCandidate[],
 ): CanarySelection {
   const total = instances.length;
   if (total === 0) throw new ReleaseError(prefix, { kind: 'no-subscribers' });

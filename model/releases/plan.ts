@@ -1,15 +1,15 @@
 /** Decides which keys a release changes. Drift is any difference between the keys and the stable release. */
 import type { ByteText } from '../byte-text.ts';
-import type { Entry } from '../store.ts';
+import type { StoreEntry } from '../store.ts';
 import { ReleaseError } from './errors.ts';
 import type { Configuration } from './reader.ts';
 import type { ReleaseRecord } from './release.ts';
 import { decodeValues, diffKeys, listCanaryChanges, type Values } from './values.ts';
 
-export interface Change {
+export interface PlannedChange {
   readonly key: ByteText;
   /** The entry that the change was planned against; undefined for a new key. */
-  readonly before: Entry | undefined;
+  readonly before: StoreEntry | undefined;
   /** Undefined deletes the key. */
   readonly value: ByteText | undefined;
   /** By default, the key keeps its lease. */
@@ -18,9 +18,9 @@ export interface Change {
 
 /** Each list is sorted by key. */
 export interface Plan {
-  readonly changes: readonly Change[];
+  readonly changes: readonly PlannedChange[];
   /** Changes that would overwrite drift. */
-  readonly conflicts: readonly Change[];
+  readonly conflicts: readonly PlannedChange[];
   /** Drifted keys that become part of the release. */
   readonly drift: readonly ByteText[];
 }
@@ -77,12 +77,12 @@ export function planPromotion(baseline: Baseline, canary: ReleaseRecord, { force
   );
 }
 
-function splitConflicts(all: readonly Change[], isConflict: (change: Change) => boolean): Plan {
+function splitConflicts(all: readonly PlannedChange[], isConflict: (change: PlannedChange) => boolean): Plan {
   return { changes: all.filter((change) => !isConflict(change)), conflicts: all.filter(isConflict), drift: [] };
 }
 
 /** Returns the key values after the changes are applied. */
-export function applyChanges(configuration: Pick<Configuration, 'entries'>, changes: readonly Change[]): Values {
+export function applyChanges(configuration: Pick<Configuration, 'entries'>, changes: readonly PlannedChange[]): Values {
   const values = new Map(getCurrentValues(configuration));
   for (const { key, value } of changes) {
     if (value === undefined) values.delete(key);

@@ -6,12 +6,12 @@
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { OPERATIONS_MAX, splitIntoChunks } from '../nested-writes.ts';
 import { sha256 } from '../sha256.ts';
-import type { Condition, Store, Transaction, Write } from '../store.ts';
+import type { RevisionCondition, Store, StoreTransaction, Write } from '../store.ts';
 import { buildOwnershipWrite } from './applied.ts';
 import type { CanarySelection } from './canary.ts';
 import { ReleaseError } from './errors.ts';
 import { formatCanaryKey, formatConfigurationKey, formatPauseKey, formatReleaseKey } from './key-layout.ts';
-import { applyChanges, type Change } from './plan.ts';
+import { applyChanges, type PlannedChange } from './plan.ts';
 import type { Configuration, StoredState } from './reader.ts';
 import { type ConfigurationRecord, type Release, type ReleaseRecord, wasEverStable } from './release.ts';
 import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState, type StableState } from './state.ts';
@@ -28,7 +28,7 @@ const ROLLBACK_BYTES_MAX = 1_400 * 1024;
 const CHANGES_PER_BATCH = 60;
 
 export interface Draft {
-  readonly changes: readonly Change[];
+  readonly changes: readonly PlannedChange[];
   readonly message: string;
   readonly by: string;
   /** The earlier release that this one rolls back to. */
@@ -37,7 +37,7 @@ export interface Draft {
   readonly applied?: string;
 }
 
-export interface Publication extends Transaction {
+export interface Publication extends StoreTransaction {
   readonly prefix: ByteText;
   readonly release: number;
   /** The writes that a promotion will make. They are validated before the canary starts. */
@@ -49,10 +49,10 @@ export interface Publication extends Transaction {
 /** The `rosterctl apply` whose ownership records are written with the keys. */
 interface Owner {
   readonly name: string;
-  readonly owns: (change: Change) => boolean;
+  readonly owns: (change: PlannedChange) => boolean;
 }
 
-interface Batch extends Transaction {
+interface Batch extends StoreTransaction {
   readonly changes: number;
 }
 
@@ -119,7 +119,7 @@ const countBytes = (writes: readonly Write[]): number =>
   writes.reduce((sum, { key, value = '' }) => sum + key.length + value.length, 0);
 
 /** Rerunning an interrupted rollback resumes it, because the keys already written no longer differ from the target. */
-function splitIntoBatches(state: StoredState, changes: readonly Change[], owner: Owner | undefined): Batch[] {
+function splitIntoBatches(state: StoredState, changes: readonly PlannedChange[], owner: Owner | undefined): Batch[] {
   return splitIntoChunks(changes, CHANGES_PER_BATCH).map((part, index) => {
     const conditions = [
       ...(index === 0 ? buildUnchangedConditions(state) : buildRecordConditions(state)),
@@ -185,7 +185,7 @@ export function prepareRetarget(
 export function preparePromotion(
   state: StoredState & CanaryState,
   record: ReleaseRecord,
-  changes: readonly Change[],
+  changes: readonly PlannedChange[],
 ): Publication {
   const { prefix } = state;
   const { release } = state.canary;
@@ -242,7 +242,7 @@ function findCanaryOwner(prefix: ByteText, record: ReleaseRecord): Owner | undef
   return { name: record.applied, owns: ({ key, value }) => value === undefined || written.has(key) };
 }
 
-function hashChanges(prefix: ByteText, changes: readonly Change[]): ReleaseRecord['values'] {
+function hashChanges(prefix: ByteText, changes: readonly PlannedChange[]): ReleaseRecord['values'] {
   const hashes = changes.flatMap(({ key, value }) => (value === undefined ? [] : [[key, sha256(value)] as const]));
   return encodeValues(new Map(hashes), prefix);
 }
@@ -271,7 +271,7 @@ function buildRecord(
   return record;
 }
 
-function buildChangeWrites(prefix: ByteText, changes: readonly Change[], owner: Owner | undefined): Write[] {
+function buildChangeWrites(prefix: ByteText, changes: readonly PlannedChange[], owner: Owner | undefined): Write[] {
   return changes.flatMap((change) => {
     const { key, before, value, lease } = change;
     const keepsLease = before !== undefined && (lease === undefined || lease === before.leaseId);
@@ -295,7 +295,7 @@ function buildConfigurationWrites(state: ReleaseState, next: ConfigurationRecord
   ];
 }
 
-function buildRecordConditions({ prefix, recordRevision, canaryRevision }: StoredState): Condition[] {
+function buildRecordConditions({ prefix, recordRevision, canaryRevision }: StoredState): RevisionCondition[] {
   return [
     buildRevisionCondition(formatConfigurationKey(prefix), recordRevision),
     buildRevisionCondition(formatCanaryKey(prefix), canaryRevision),
@@ -303,7 +303,10 @@ function buildRecordConditions({ prefix, recordRevision, canaryRevision }: Store
 }
 
 /** Changes can be planned before the configuration is read. One outdated change is enough to fail the transaction. */
-function buildCurrentStateConditions(configuration: Configuration, changes: readonly Change[]): Condition[] {
+function buildCurrentStateConditions(
+  configuration: Configuration,
+  changes: readonly PlannedChange[],
+): RevisionCondition[] {
   const outdated = changes.find(
     ({ key, before }) => before?.modRevision !== configuration.entries.get(key)?.modRevision,
   );
@@ -311,9 +314,9 @@ function buildCurrentStateConditions(configuration: Configuration, changes: read
 }
 
 /** The condition on the prefix does not detect deletions, but a write that keeps the lease of a deleted key fails. */
-function buildUnchangedConditions(state: StoredState): Condition[] {
+function buildUnchangedConditions(state: StoredState): RevisionCondition[] {
   const { prefix, ancestors = [] } = state;
-  const conditions: Condition[] = [
+  const conditions: RevisionCondition[] = [
     ...buildRecordConditions(state),
     { key: prefix, isPrefix: true, operator: 'less', modRevision: state.revision + 1 },
   ];
@@ -327,16 +330,17 @@ function buildUnchangedConditions(state: StoredState): Condition[] {
   return conditions;
 }
 
-function assertChangeCount(prefix: ByteText, { length }: readonly Change[]): void {
+function assertChangeCount(prefix: ByteText, { length }: readonly PlannedChange[]): void {
   if (length > CHANGES_MAX)
     throw new ReleaseError(prefix, { kind: 'too-many-changes', changes: length, max: CHANGES_MAX });
 }
 
-const buildRevisionCondition = (key: ByteText, modRevision: number): Condition => ({
+const buildRevisionCondition = (key: ByteText, modRevision: number): RevisionCondition => ({
   key,
   operator: 'equals',
   modRevision,
 });
-const buildKeyCondition = ({ key, before }: Change): Condition => buildRevisionCondition(key, before?.modRevision ?? 0);
+const buildKeyCondition = ({ key, before }: PlannedChange): RevisionCondition =>
+  buildRevisionCondition(key, before?.modRevision ?? 0);
 const buildPut = (key: ByteText, record: object): Write => ({ key, value: encodeUtf8(JSON.stringify(record)) });
 const buildDelete = (key: ByteText): Write => ({ key, value: undefined });

@@ -1,6 +1,6 @@
 /** Reads configurations, releases and subscribers for rosterctl and the console, and recovers from damaged records. */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
-import { type Entry, listEntries, readIfPermitted, type Store } from '../store.ts';
+import { listEntries, readIfPermitted, type Store, type StoreEntry } from '../store.ts';
 import { ReleaseError } from './errors.ts';
 import {
   formatCanaryKey,
@@ -48,7 +48,7 @@ export type ReleaseStatus = StoredState & {
 
 export type Configuration = ReleaseStatus & {
   /** The keys under the prefix at `revision`. */
-  readonly entries: ReadonlyMap<ByteText, Entry>;
+  readonly entries: ReadonlyMap<ByteText, StoreEntry>;
 };
 
 export interface StoredRelease extends Release {
@@ -60,7 +60,7 @@ export interface StoredRelease extends Release {
   readonly version: number;
 }
 
-type RecordWrite = Pick<Entry, 'key' | 'modRevision'>;
+type RecordWrite = Pick<StoreEntry, 'key' | 'modRevision'>;
 
 export interface Rewrites {
   /** Newest first. */
@@ -127,8 +127,8 @@ export class ReleaseReader {
     return { ...status, ancestors, entries: await this.readEntries(prefix, status.revision) };
   }
 
-  async readEntries(prefix: ByteText, revision = 0): Promise<Map<ByteText, Entry>> {
-    const entries = new Map<ByteText, Entry>();
+  async readEntries(prefix: ByteText, revision = 0): Promise<Map<ByteText, StoreEntry>> {
+    const entries = new Map<ByteText, StoreEntry>();
     let bytes = 0;
     for await (const page of this.#store.list(prefix, { revision })) {
       for (const entry of page) {

@@ -7,9 +7,9 @@ import { append } from '../grouping.ts';
 import { isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
 import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
 import { decodeName, PUBLISHED_PREFIX, parsePublisherNode } from '../renderer-report.ts';
-import type { Entry } from '../store.ts';
+import type { StoreEntry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
-import { type Instance, isCanary } from './canary.ts';
+import { type CanaryCandidate, isCanary } from './canary.ts';
 import { hasUnverifiedReload, PROGRAMS_PREFIX, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
 
@@ -17,7 +17,7 @@ import type { CanaryState, ReleaseState } from './state.ts';
 export const SHARED_REPORT_PREFIXES = [PROGRAMS_PREFIX, PUBLISHED_PREFIX] as const;
 
 /** The process behind one report. */
-export interface Reporter {
+interface Reporter {
   readonly key: ByteText;
   /** Falls back to the report's lease ID if the report does not name its process. */
   readonly process: string;
@@ -30,13 +30,13 @@ export interface Reporter {
 }
 
 /** A report from an application, a renderer, or one of a renderer's templates. */
-export interface InstanceReport extends Instance, ReleaseReport {
-  readonly entry: Pick<Entry, 'key' | 'modRevision'>;
+export interface InstanceReport extends CanaryCandidate, ReleaseReport {
+  readonly entry: Pick<StoreEntry, 'key' | 'modRevision'>;
   readonly reporter: Reporter;
   readonly isUnconfirmed?: boolean;
 }
 
-export interface Subscriber extends Instance {
+export interface Subscriber extends CanaryCandidate {
   /** The release that it runs; 0 for none. */
   readonly runs: number;
   /** The release that it should run. */
@@ -50,7 +50,7 @@ export interface Subscriber extends Instance {
 }
 
 /** Parses an entry under {@link SUBSCRIBERS_PREFIX} or a shared prefix. Returns undefined for an invalid record. */
-export function parseReport({ key, value, modRevision, leaseId = 0n }: Entry): InstanceReport | undefined {
+export function parseReport({ key, value, modRevision, leaseId = 0n }: StoreEntry): InstanceReport | undefined {
   const path = decodeUtf8(key) ?? key;
   const text = decodeUtf8(value) ?? '';
   const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScopedReport(path, text) : parseSharedReport(path, text);
@@ -68,7 +68,7 @@ export function parseReport({ key, value, modRevision, leaseId = 0n }: Entry): I
   return { ...rest, entry: { key, modRevision }, reporter };
 }
 
-type ReportContent = Instance &
+type ReportContent = CanaryCandidate &
   ReleaseReport &
   Pick<InstanceReport, 'isUnconfirmed'> &
   Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce' | 'instances'>>;
@@ -104,7 +104,7 @@ function parseSharedReport(path: string, text: string): ReportContent | undefine
   if (report === undefined || !isRecordOf(labels, isString)) return undefined;
   const name = isApplication ? path.slice(PROGRAMS_PREFIX.length) : parsePublisherNode(path);
   const isUnconfirmed = !isApplication && hasUnverifiedReload(fields);
-  return { ...report, name, labels: labels as Instance['labels'], ...(isUnconfirmed && { isUnconfirmed }) };
+  return { ...report, name, labels: labels as CanaryCandidate['labels'], ...(isUnconfirmed && { isUnconfirmed }) };
 }
 
 /** Groups reports by each configuration prefix that they mention. */

@@ -1,6 +1,6 @@
 /** Works out what has changed in a failed turn, so that every view can name it and suggest its rollback. */
 import { formatCanaryKey } from '../releases/key-layout.ts';
-import { type Change, matchesStamps } from '../rollouts/change.ts';
+import { matchesStamps, type RolloutChange } from '../rollouts/change.ts';
 import type { Turn } from '../rollouts/records.ts';
 
 export type Cause =
@@ -38,7 +38,7 @@ export function listCauses({ change, previous }: Pick<Turn, 'change' | 'previous
 
 const getPrefix = (cause: Cause): string | undefined => ('prefix' in cause ? cause.prefix : undefined);
 
-function explainRange(range: string, change: Change, previous: Change | undefined): Cause {
+function explainRange(range: string, change: RolloutChange, previous: RolloutChange | undefined): Cause {
   const [prefix = range, release = 0] =
     Object.entries(change.releases).find(([each]) => `${range}/`.startsWith(each)) ?? [];
   const good = previous && (previous.releases[prefix] ?? 0);

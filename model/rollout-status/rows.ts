@@ -8,7 +8,7 @@ import type { Configuration } from '../releases/reader.ts';
 import { isInSync, type Subscriber } from '../releases/subscribers.ts';
 import { matchesStamps, type Stamps } from '../rollouts/change.ts';
 import type { GroupProgress, MemberRecord, ReportedHalt } from '../rollouts/progress.ts';
-import type { Crash, Member } from '../rollouts/records.ts';
+import type { Crash, RolloutMember } from '../rollouts/records.ts';
 
 const STATES_BY_CAUSE = {
   confirmed: 'updated',
@@ -44,14 +44,14 @@ export interface Row {
   /** Shared by all rows with this name. */
   readonly subscriber?: Subscriber | undefined;
   readonly group?: GroupProgress;
-  readonly member?: Member;
+  readonly member?: RolloutMember;
   /** The halts that the instance has caused. */
   readonly halts?: readonly ReportedHalt[];
   readonly crash?: Crash;
 }
 
 /** The values that the instances should run. Each subscriber also knows the release that it is due. */
-export interface Target {
+interface Target {
   /** The stamps of the ranges that the members read. If undefined, members are assumed to have read the newest values. */
   readonly stamps: Stamps | undefined;
   readonly hasDrift: boolean;
@@ -118,11 +118,11 @@ export function listRows(target: Target, { subscribers, groups }: Reports): Row[
 /** `records` are those of one process. `isBusy` means that a process with its name is taking part in a rollout. */
 function classifyMember(
   { stamps }: Target,
-  records: readonly Member[],
+  records: readonly RolloutMember[],
   subscriber: Subscriber | undefined,
   isBusy: boolean,
 ): RowCause {
-  const hasRead = ({ stamps: own, release }: Member): boolean =>
+  const hasRead = ({ stamps: own, release }: RolloutMember): boolean =>
     (stamps === undefined ||
       (Object.keys(own).some((range) => Object.hasOwn(stamps, range)) && matchesStamps(own, stamps))) &&
     (release === undefined || (subscriber?.due ?? release) === release);

@@ -14,7 +14,7 @@ export const REPORT_DELAY_MS = 5_000;
 /** Longer than an application's longest delay between connection attempts. Its agent can register it before that. */
 export const RETURN_DELAY_MS = 30_000;
 
-export type Verdict =
+export type RolloutVerdict =
   | { readonly kind: 'pending' | 'complete' | 'no-instances' }
   | { readonly kind: 'halted'; readonly group: GroupProgress; readonly halt: ReportedHalt }
   | { readonly kind: 'rejected'; readonly instance: string; readonly why: string }
@@ -30,7 +30,7 @@ export interface WaitOptions {
 }
 
 export interface WaitProgress {
-  readonly verdict: Verdict;
+  readonly verdict: RolloutVerdict;
   readonly awaited: readonly Row[];
   /** The instances that do not report and are not awaited. They may have been stopped on purpose. */
   readonly lost: readonly Row[];
@@ -119,7 +119,7 @@ export class RolloutWait {
     return this.#options.canary === undefined || !isRegistered || this.unfinished.has(row.name);
   }
 
-  #judge(rows: readonly Row[]): Verdict {
+  #judge(rows: readonly Row[]): RolloutVerdict {
     const awaited = rows.filter((row) => this.#isAwaited(row));
     const failure = this.#findHalt(rows) ?? this.#findExit(rows) ?? findRejection(awaited);
     if (failure !== undefined) return failure;
@@ -133,7 +133,7 @@ export class RolloutWait {
   }
 
   /** A canary can fix a halted release, so it ignores the halts of the stable one. */
-  #findHalt(rows: readonly Row[]): Verdict | undefined {
+  #findHalt(rows: readonly Row[]): RolloutVerdict | undefined {
     const isRelevant = ({ record }: ReportedHalt): boolean =>
       this.#options.canary === undefined || record === undefined || isCanaryTrack(record.change.track);
     const { group } = rows.find((row) => row.group?.halts.some(isRelevant)) ?? {};
@@ -141,7 +141,7 @@ export class RolloutWait {
     return group && halt && { kind: 'halted', group, halt };
   }
 
-  #findExit(rows: readonly Row[]): Verdict | undefined {
+  #findExit(rows: readonly Row[]): RolloutVerdict | undefined {
     const running = new Set(rows.flatMap(listProcesses));
     const [instance] = [...this.#unpacedProcesses].find(([, own]) => own.some((each) => !running.has(each))) ?? [];
     return instance === undefined
@@ -150,22 +150,22 @@ export class RolloutWait {
   }
 }
 
-const isComplete = ({ kind }: Verdict): boolean => kind === 'complete' || kind === 'unconfirmed';
-const isEndOfRollout = (verdict: Verdict): boolean => isComplete(verdict) || verdict.kind === 'no-instances';
+const isComplete = ({ kind }: RolloutVerdict): boolean => kind === 'complete' || kind === 'unconfirmed';
+const isEndOfRollout = (verdict: RolloutVerdict): boolean => isComplete(verdict) || verdict.kind === 'no-instances';
 
-function findDelayMs(verdict: Verdict): number {
+function findDelayMs(verdict: RolloutVerdict): number {
   if (verdict.kind !== 'halted') return isComplete(verdict) ? 0 : REPORT_DELAY_MS;
   if (verdict.halt.reason === ABANDONED_REASON) return RECONNECT_GRACE_MS;
   // The halt of another prefix's group is known only from its members' reports.
   return verdict.halt.record === undefined ? REPORT_DELAY_MS : 0;
 }
 
-function identify(verdict: Verdict): string {
+function identify(verdict: RolloutVerdict): string {
   if (verdict.kind === 'halted') return `halted ${verdict.halt.instance}`;
   return verdict.kind === 'rejected' ? `rejected ${verdict.instance}` : verdict.kind;
 }
 
-function findRejection(rows: readonly Row[]): Verdict | undefined {
+function findRejection(rows: readonly Row[]): RolloutVerdict | undefined {
   const { subscriber } = rows.find(({ cause }) => cause === 'rejected') ?? {};
   return subscriber?.rejection && { kind: 'rejected', instance: subscriber.name, why: subscriber.rejection.why };
 }

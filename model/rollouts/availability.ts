@@ -6,17 +6,17 @@
  */
 import { InvalidRecord } from '../invalid-record.ts';
 import { parseOverride } from '../services/override.ts';
-import { type Change, isSameChange, matchesStamps } from './change.ts';
-import { hasTurn, type InstanceState, isStable, type Values } from './instance.ts';
+import { isSameChange, matchesStamps, type RolloutChange } from './change.ts';
+import { hasTurn, type InstanceRolloutState, isStable, type ValueSet } from './instance.ts';
 import { guardsAvailability, type RolloutPolicy } from './policy.ts';
-import { type Availability, type Member, type Shortage, UNAVAILABLE_LISTED_MAX } from './records.ts';
+import { type Availability, type RolloutMember, type Shortage, UNAVAILABLE_LISTED_MAX } from './records.ts';
 
 /** How long an answer is valid, and how long a member may take to give it before it is reported as unresponsive. */
 export const ANSWER_MS = 5_000;
 /** Additional members to call, so that a slow one delays nothing. */
 const SPARE_CALLS = 2;
 
-export function toAvailability(state: InstanceState<Values>): Availability {
+export function toAvailability(state: InstanceRolloutState<ValueSet>): Availability {
   if (hasTurn(state) || state.phase.kind === 'curing') return 'restarting';
   if (state.health.kind === 'unhealthy') return 'unhealthy';
   if (!isStable(state)) return 'starting';
@@ -24,16 +24,16 @@ export function toAvailability(state: InstanceState<Values>): Availability {
 }
 
 /** Whether the instance can restart at no cost, and proves nothing by doing so. */
-export const isIdle = ({ isDrained }: InstanceState<Values>, policy: RolloutPolicy): boolean =>
+export const isIdle = ({ isDrained }: InstanceRolloutState<ValueSet>, policy: RolloutPolicy): boolean =>
   isDrained && guardsAvailability(policy);
 
-export const isWaived = (state: InstanceState<Values>, waivers: readonly Change[]): boolean =>
+export const isWaived = (state: InstanceRolloutState<ValueSet>, waivers: readonly RolloutChange[]): boolean =>
   waivers.some((change) => isSameChange(change, state.wanted.change));
 
 /** How many other instances must be serving before this one takes a turn. */
 export function countRequired(
-  state: InstanceState<Values>,
-  group: { readonly members: number; readonly waivers: readonly Change[] },
+  state: InstanceRolloutState<ValueSet>,
+  group: { readonly members: number; readonly waivers: readonly RolloutChange[] },
   { minAvailable = Math.min(group.members, 1) }: RolloutPolicy,
 ): number {
   return isWaived(state, group.waivers) || state.isDrained || state.health.kind !== 'healthy' ? 0 : minAvailable;
@@ -52,7 +52,7 @@ export function isDrainedByName(instance: string, overrides: ReadonlyMap<string,
 }
 
 /** What is known about the members that are older than version 0.5.0, besides their records. */
-export interface Evidence {
+export interface LegacyMemberEvidence {
   /** The last segments of the keys of the members that are starting or unhealthy. */
   readonly unhealthy: ReadonlySet<string>;
   /** The instances that have a turn. */
@@ -60,7 +60,11 @@ export interface Evidence {
   readonly overrides: ReadonlyMap<string, string>;
 }
 
-export function inferAvailability(keyName: string, { instance, state }: Member, evidence: Evidence): Availability {
+export function inferAvailability(
+  keyName: string,
+  { instance, state }: RolloutMember,
+  evidence: LegacyMemberEvidence,
+): Availability {
   if (state === 'restarting' || evidence.restarting.has(instance)) return 'restarting';
   if (state === 'starting') return 'starting';
   if (state === 'unhealthy' || evidence.unhealthy.has(keyName)) return 'unhealthy';
@@ -70,7 +74,7 @@ export function inferAvailability(keyName: string, { instance, state }: Member, 
 /** Another member of the group. */
 export interface Peer {
   readonly keyName: string;
-  readonly member: Member;
+  readonly member: RolloutMember;
   readonly availability: Availability;
   /** This instance's latest call to it. */
   readonly call: { readonly sentMs: number; readonly isAnswered: boolean } | undefined;
@@ -122,7 +126,7 @@ const findExpiry = (peers: readonly Peer[], nowMs: number): number =>
   Math.min(nowMs, ...peers.flatMap(({ call }) => call?.sentMs ?? [])) + ANSWER_MS;
 
 /** Whether a drained peer has yet to try `change`. */
-export const hasDrainedPeerBehind = (peers: readonly Peer[], change: Change): boolean =>
+export const hasDrainedPeerBehind = (peers: readonly Peer[], change: RolloutChange): boolean =>
   peers.some(
     ({ member: { availability, state, stamps } }) =>
       availability === 'drained' && (state === 'waiting' || !matchesStamps(stamps, change.stamps)),

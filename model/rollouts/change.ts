@@ -12,7 +12,7 @@ export type Stamp = readonly [modRevision: number, count: number];
 /** Keyed by range: a prefix if it ends with a slash, otherwise a single key. */
 export type Stamps = Readonly<Record<string, Stamp>>;
 
-export interface Change {
+export interface RolloutChange {
   /** Instances with the same prefixes share a track, and their canaries share another. */
   readonly track: string;
   /** The revision at which the values were read. */
@@ -37,7 +37,7 @@ export function matchesStamps(stamps: Stamps, current: Stamps): boolean {
   return Object.entries(stamps).every(([range, stamp]) => (current[range] ?? stamp).join() === stamp.join());
 }
 
-export function isSameChange(a: Change | undefined, b: Change | undefined): boolean {
+export function isSameChange(a: RolloutChange | undefined, b: RolloutChange | undefined): boolean {
   if (a === undefined || b === undefined) return false;
   return a.track === b.track && a.local === b.local && matchesStamps(a.stamps, b.stamps);
 }
@@ -46,7 +46,7 @@ export function isSameChange(a: Change | undefined, b: Change | undefined): bool
  * Whether a halt of `failed` also stops `change`. A halt stops the whole group, except for a later change to a range
  * that the failed instance does not read, such as a canary with the fix.
  */
-export function isStoppedBy(change: Change, failed: Change): boolean {
+export function isStoppedBy(change: RolloutChange, failed: RolloutChange): boolean {
   const isLater = ([range, [modRevision]]: [string, Stamp]): boolean =>
     !Object.hasOwn(failed.stamps, range) && modRevision > failed.revision;
   return change.track === failed.track || !Object.entries(change.stamps).some(isLater);
@@ -54,7 +54,7 @@ export function isStoppedBy(change: Change, failed: Change): boolean {
 
 /** Whether anything other than the keys under `prefix` is known to differ between the two. */
 export function hasCauseOutside(
-  { change, previous }: { change: Change; previous?: Change | undefined },
+  { change, previous }: { change: RolloutChange; previous?: RolloutChange | undefined },
   prefix: string,
 ): boolean {
   if (previous === undefined) return false;
@@ -68,7 +68,7 @@ const isStamp = (value: unknown): boolean => Array.isArray(value) && value.lengt
 export const isStamps = (value: unknown): value is Stamps =>
   isRecordOf(value, isStamp) && !Object.hasOwn(value as object, '');
 
-export function isChange(value: unknown): value is Change {
+export function isChange(value: unknown): value is RolloutChange {
   if (!isObject(value)) return false;
   const { track, revision, stamps, releases, local } = value;
   return (

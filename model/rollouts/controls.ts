@@ -4,7 +4,7 @@
  */
 import { isObject, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { RELEASES_PREFIX } from '../releases/prefixes.ts';
-import { type Change, isChange } from './change.ts';
+import { isChange, type RolloutChange } from './change.ts';
 
 export interface Pause {
   readonly prefix: string;
@@ -28,7 +28,7 @@ export const isPause = (value: unknown): value is Pause => isObject(value) && [v
 /** Exempts one change in one group from a rule. */
 export interface Waiver {
   readonly group: string;
-  readonly change: Change;
+  readonly change: RolloutChange;
 }
 
 export interface Resumption {

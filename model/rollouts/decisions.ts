@@ -4,9 +4,9 @@
  */
 import { formatCanaryKey } from '../releases/key-layout.ts';
 import { isIdle, isWaived } from './availability.ts';
-import { type Change, isCanaryTrack, isSameChange, isStoppedBy, matchesStamps } from './change.ts';
+import { isCanaryTrack, isSameChange, isStoppedBy, matchesStamps, type RolloutChange } from './change.ts';
 import type { Pause } from './controls.ts';
-import { type Failure, hasTurn, type InstanceState, isStable, type Values } from './instance.ts';
+import { hasTurn, type InstanceRolloutState, isStable, type RolloutFailure, type ValueSet } from './instance.ts';
 import { countAllowedTurns, guardsAvailability, type RolloutPolicy, SUSTAINED_MS, YIELD_MS } from './policy.ts';
 import type { Baseline, Halt, MemberState } from './records.ts';
 
@@ -30,10 +30,10 @@ export interface Group {
   /** The pauses of the prefixes that the instance reads. */
   readonly pauses: readonly Pause[];
   /** The changes that an operator has exempted from `minAvailable`. */
-  readonly waivers: readonly Change[];
+  readonly waivers: readonly RolloutChange[];
 }
 
-export function findHalt({ halts }: Pick<Group, 'halts'>, change: Change | undefined): StoredHalt | undefined {
+export function findHalt({ halts }: Pick<Group, 'halts'>, change: RolloutChange | undefined): StoredHalt | undefined {
   return change && halts.find((halt) => isStoppedBy(change, halt.change));
 }
 
@@ -41,7 +41,7 @@ export function findHalt({ halts }: Pick<Group, 'halts'>, change: Change | undef
  * Finds the pause that keeps the instance from the wanted values. The pause of a shared prefix holds back only that
  * prefix's changes, and no pause keeps an instance on a canary that has ended.
  */
-export function findPause({ wanted, target }: InstanceState<Values>, group: Group): Pause | undefined {
+export function findPause({ wanted, target }: InstanceRolloutState<ValueSet>, group: Group): Pause | undefined {
   const [from, to] = [target.change, wanted.change];
   if (to === undefined || wanted.id === target.id) return undefined;
   if (from !== undefined && isCanaryTrack(from.track) && !isCanaryTrack(to.track)) return undefined;
@@ -64,7 +64,7 @@ export interface BlockingHalt {
  */
 export function trackBlockingHalt(
   known: BlockingHalt | undefined,
-  { wanted, target, failure }: InstanceState<Values>,
+  { wanted, target, failure }: InstanceRolloutState<ValueSet>,
   group: Group,
   resumed: readonly string[] | undefined,
 ): BlockingHalt | undefined {
@@ -90,7 +90,7 @@ export type RolloutAction =
 const STAY: RolloutAction = { kind: 'stay' };
 
 /** Whether the instance runs a canary that has ended, and a halt keeps it from moving to the wanted values. */
-export function needsFallback({ wanted, target }: InstanceState<Values>, group: Group): boolean {
+export function needsFallback({ wanted, target }: InstanceRolloutState<ValueSet>, group: Group): boolean {
   const [from, to] = [target.change, wanted.change];
   if (from === undefined || to === undefined || wanted.id === target.id) return false;
   const hasEndedCanary = Object.entries(from.releases).some(
@@ -100,11 +100,14 @@ export function needsFallback({ wanted, target }: InstanceState<Values>, group: 
 }
 
 /** During a halt, the instance would move to its fallback, about which a failure of the wanted values says nothing. */
-const findOwnFailure = ({ wanted, failure }: InstanceState<Values>, group: Group): Failure<Values> | undefined =>
+const findOwnFailure = (
+  { wanted, failure }: InstanceRolloutState<ValueSet>,
+  group: Group,
+): RolloutFailure<ValueSet> | undefined =>
   findHalt(group, wanted.change) && failure?.halt !== 'pending' ? undefined : failure;
 
 export function decideAction(
-  state: InstanceState<Values>,
+  state: InstanceRolloutState<ValueSet>,
   group: Group,
   policy: RolloutPolicy,
   nowMs: number,
@@ -126,7 +129,12 @@ export function decideAction(
 }
 
 /** Decides whether an instance that is behind and not healthy restarts without a turn. */
-function decideCure(state: InstanceState<Values>, group: Group, policy: RolloutPolicy, nowMs: number): RolloutAction {
+function decideCure(
+  state: InstanceRolloutState<ValueSet>,
+  group: Group,
+  policy: RolloutPolicy,
+  nowMs: number,
+): RolloutAction {
   const { phase, health, trouble } = state;
   const failure = findOwnFailure(state, group);
   // These values have failed to cure the instance. It retries once, after the previous values have had their chance.
@@ -147,14 +155,14 @@ function decideCure(state: InstanceState<Values>, group: Group, policy: RolloutP
 }
 
 /** Whether the instance at the head of the queue is within `maxParallel`. */
-export function hasFreeTurn(state: InstanceState<Values>, group: Group, policy: RolloutPolicy): boolean {
+export function hasFreeTurn(state: InstanceRolloutState<ValueSet>, group: Group, policy: RolloutPolicy): boolean {
   const allowed = isChangeTested(state, group) ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
   return group.turnCount < allowed && !group.hasAbandonedTurns;
 }
 
 /** Instances that are not serving go first. Returns the time until which this one waits for them, if it must. */
 export function findYieldDeadline(
-  state: InstanceState<Values>,
+  state: InstanceRolloutState<ValueSet>,
   group: Group,
   isDrainedPeerBehind: boolean,
   nowMs: number,
@@ -168,14 +176,14 @@ export function findYieldDeadline(
  * Whether an undo or a cure has just learned that its values work for another instance. Even previous values may no
  * longer work, so an undo is not quick before then.
  */
-export function isNewlyConfirmed({ phase, target }: InstanceState<Values>, { baselines }: Group): boolean {
+export function isNewlyConfirmed({ phase, target }: InstanceRolloutState<ValueSet>, { baselines }: Group): boolean {
   const baseline = target.change && baselines.get(target.change.track);
   const isOpen =
     phase.kind === 'curing' ? !phase.isFinal : phase.kind === 'restarting' && phase.isUndo && !phase.isQuick;
   return isOpen && isSameChange(baseline?.change, target.change);
 }
 
-function isChangeTested({ wanted, target }: InstanceState<Values>, { baselines }: Group): boolean {
+function isChangeTested({ wanted, target }: InstanceRolloutState<ValueSet>, { baselines }: Group): boolean {
   const baseline = wanted.change && baselines.get(wanted.change.track);
   // If the stamps do not explain the difference, the cause is local, so results from other instances do not apply.
   return (
@@ -187,7 +195,7 @@ function isChangeTested({ wanted, target }: InstanceState<Values>, { baselines }
 
 /** Returns the baseline that the instance should store, if any. */
 export function decideBaseline(
-  state: InstanceState<Values>,
+  state: InstanceRolloutState<ValueSet>,
   group: Group,
   policy: RolloutPolicy,
 ): Baseline | undefined {
@@ -207,7 +215,7 @@ export function decideBaseline(
   return isNewer && isStable(state) ? { change, isTested: false } : undefined;
 }
 
-function hasLaterReleases({ releases }: Change, { releases: stored }: Change): boolean {
+function hasLaterReleases({ releases }: RolloutChange, { releases: stored }: RolloutChange): boolean {
   const gains = Object.keys({ ...releases, ...stored }).map((key) => (releases[key] ?? 0) - (stored[key] ?? 0));
   return gains.some((gain) => gain > 0) && gains.every((gain) => gain >= 0);
 }
@@ -216,10 +224,10 @@ export type StartDecision =
   /** `isFirst` is true if no instance is running, so the baseline no longer describes the group. */
   | { readonly kind: 'newest'; readonly isFirst: boolean }
   /** Without `change`, the only fallback is the instance's own snapshot. */
-  | { readonly kind: 'baseline'; readonly change: Change | undefined };
+  | { readonly kind: 'baseline'; readonly change: RolloutChange | undefined };
 
 /** `stableTrack` is the instance's track when it is not a canary. */
-export function decideStart(newest: Change, stableTrack: string, group: Group): StartDecision {
+export function decideStart(newest: RolloutChange, stableTrack: string, group: Group): StartDecision {
   const change = group.baselines.get(stableTrack)?.change;
   if (findHalt(group, newest)) return { kind: 'baseline', change };
   const isConfirmed = isSameChange(group.baselines.get(newest.track)?.change, newest);
@@ -227,7 +235,7 @@ export function decideStart(newest: Change, stableTrack: string, group: Group): 
   return group.members === 0 ? { kind: 'newest', isFirst: true } : { kind: 'baseline', change };
 }
 
-export function toMemberState(state: InstanceState<Values>, group: Pick<Group, 'halts'>): MemberState {
+export function toMemberState(state: InstanceRolloutState<ValueSet>, group: Pick<Group, 'halts'>): MemberState {
   const { phase, wanted, target, health, failure } = state;
   const isBehind = wanted.id !== target.id;
   if ((isBehind || failure !== undefined) && findHalt(group, wanted.change)) return 'halted';

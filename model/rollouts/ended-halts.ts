@@ -2,8 +2,8 @@
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { groupBy } from '../grouping.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
-import { type Entry, listEntries, type Store } from '../store.ts';
-import { type Change, matchesStamps, type Stamps } from './change.ts';
+import { listEntries, type Store, type StoreEntry } from '../store.ts';
+import { matchesStamps, type RolloutChange, type Stamps } from './change.ts';
 import { formatResumeKey, parseResumption } from './controls.ts';
 import { type GroupProgress, summarizeRollouts, withoutResumedHalts } from './progress.ts';
 
@@ -11,7 +11,7 @@ export interface RangeSource {
   /** The current stamps. Omits the ranges that cannot be read. */
   readStamps(ranges: readonly string[]): Promise<Stamps>;
   /** Revision 0 means the current revision. Resolves with undefined if the store no longer has the revision. */
-  readRange(range: string, revision: number): Promise<readonly Pick<Entry, 'key' | 'value'>[] | undefined>;
+  readRange(range: string, revision: number): Promise<readonly Pick<StoreEntry, 'key' | 'value'>[] | undefined>;
 }
 
 export interface HaltSource extends RangeSource {
@@ -44,7 +44,7 @@ export async function withoutEndedHalts(source: HaltSource, group: GroupProgress
 }
 
 /** Rewriting the same values does not count, unless the history needed to compare them is gone. */
-export async function hasNewerValues(source: RangeSource, { stamps, revision }: Change): Promise<boolean> {
+export async function hasNewerValues(source: RangeSource, { stamps, revision }: RolloutChange): Promise<boolean> {
   for (const [range, stamp] of Object.entries(await source.readStamps(Object.keys(stamps)))) {
     if (matchesStamps({ [range]: stamp }, stamps)) continue;
     const previous = await source.readRange(range, revision);

@@ -26,16 +26,16 @@
  */
 
 import { isClearlyHigher } from '../traffic/judge.ts';
-import { type Change, isCanaryTrack } from './change.ts';
+import { isCanaryTrack, type RolloutChange } from './change.ts';
 import type { Blame } from './findings.ts';
 import { guardsAvailability, PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
 
 /** The values that an application runs with. */
-export interface Values {
+export interface ValueSet {
   /** Equal if and only if switching between the values needs no restart. Never leaves the process. */
   readonly id: string;
   /** Undefined unless these are known to be the store's values at some revision. */
-  readonly change: Change | undefined;
+  readonly change: RolloutChange | undefined;
 }
 
 interface TurnDetails<V> {
@@ -49,7 +49,7 @@ interface TurnDetails<V> {
   readonly toleratedRate: number;
 }
 
-export type Phase<V> =
+type Phase<V> =
   /** The first run. With `isFallback`, it uses the group's baseline instead of the newest values. */
   | { readonly kind: 'starting'; readonly isFallback: boolean }
   | { readonly kind: 'running' }
@@ -62,7 +62,7 @@ export type Phase<V> =
   /** Was unhealthy, and is moving to new values without a turn. With `isFinal`, it keeps them if it stays unhealthy. */
   | { readonly kind: 'curing'; readonly previous: V; readonly isFinal?: boolean };
 
-export interface Failure<V> {
+export interface RolloutFailure<V> {
   readonly values: V;
   readonly previous: V;
   /** A phrase that follows the instance name in a message. */
@@ -74,13 +74,13 @@ export interface Failure<V> {
   readonly isFinding?: boolean;
 }
 
-export type Health =
+type Health =
   /** The application has not been healthy since it started, or has not started yet. */
   | { readonly kind: 'unknown' }
   | { readonly kind: 'healthy'; readonly sinceMs: number; readonly isStable: boolean }
   | { readonly kind: 'unhealthy' };
 
-export interface InstanceState<V> {
+export interface InstanceRolloutState<V> {
   readonly phase: Phase<V>;
   /** The newest valid values. */
   readonly wanted: V;
@@ -101,12 +101,12 @@ export interface InstanceState<V> {
   readonly trouble: { readonly sinceMs: number; readonly healthyMs: number } | undefined;
   /** Whether the application gets no requests even if it is healthy. */
   readonly isDrained: boolean;
-  readonly failure: Failure<V> | undefined;
+  readonly failure: RolloutFailure<V> | undefined;
   /** Whether a restart with `target` has succeeded but has not been reported to the group yet. */
   readonly hasPassed: boolean;
 }
 
-export interface Exit {
+export interface ApplicationExit {
   /** A phrase that follows the instance name in a message. */
   readonly reason: string;
   readonly isClean: boolean;
@@ -141,10 +141,10 @@ export type InstanceEvent<V> =
   /** `healthyMs` is the time of the last successful check, if the checks are not continuous. */
   | { readonly kind: 'health'; readonly isHealthy: boolean; readonly healthyMs?: number | undefined }
   /** Follows a transition to unhealthy, once it is known whether the rollout is still in progress. */
-  | ({ readonly kind: 'degraded' } & Pick<Exit, 'isRollingOut'>)
-  | ({ readonly kind: 'exited' } & Exit)
+  | ({ readonly kind: 'degraded' } & Pick<ApplicationExit, 'isRollingOut'>)
+  | ({ readonly kind: 'exited' } & ApplicationExit)
   /** A load balancer has found the instance failing real requests. */
-  | ({ readonly kind: 'blamed' } & Blame & Pick<Exit, 'isRollingOut'>)
+  | ({ readonly kind: 'blamed' } & Blame & Pick<ApplicationExit, 'isRollingOut'>)
   /** The turn is a rollback, or an operator has accepted its values, so findings do not count against them. */
   | { readonly kind: 'excused' }
   /** A finding about another instance has halted the rollout of `target`. */
@@ -161,9 +161,9 @@ const REVERTED_SUFFIX = 'and returned to its previous values';
 
 const nameCheck = ({ healthCheck }: RolloutPolicy): string => (healthCheck === undefined ? '' : ` (${healthCheck})`);
 
-const isCanary = ({ change }: Values): boolean => isCanaryTrack(change?.track ?? '');
+const isCanary = ({ change }: ValueSet): boolean => isCanaryTrack(change?.track ?? '');
 
-export function createInstance<V extends Values>(wanted: V, target: V, nowMs: number): InstanceState<V> {
+export function createInstance<V extends ValueSet>(wanted: V, target: V, nowMs: number): InstanceRolloutState<V> {
   return {
     phase: { kind: 'starting', isFallback: target.id !== wanted.id },
     wanted,
@@ -182,12 +182,12 @@ export function createInstance<V extends Values>(wanted: V, target: V, nowMs: nu
 }
 
 /** The application must be started or restarted with `target` whenever the result has no `startedMs`. */
-export function transition<V extends Values>(
-  state: InstanceState<V>,
+export function transition<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
   event: InstanceEvent<V>,
   policy: RolloutPolicy,
   nowMs: number,
-): InstanceState<V> {
+): InstanceRolloutState<V> {
   const { phase, failure, health } = state;
   switch (event.kind) {
     case 'offer':
@@ -260,18 +260,19 @@ export function transition<V extends Values>(
   }
 }
 
-export const isStable = ({ health }: InstanceState<Values>): boolean => health.kind === 'healthy' && health.isStable;
+export const isStable = ({ health }: InstanceRolloutState<ValueSet>): boolean =>
+  health.kind === 'healthy' && health.isStable;
 
-export function hasTurn({ phase }: InstanceState<Values>): boolean {
+export function hasTurn({ phase }: InstanceRolloutState<ValueSet>): boolean {
   return phase.kind === 'restarting' || phase.kind === 'recovering';
 }
 
 /** Whether the finding is clearly worse than what the instance's last turn tolerates. */
-export const isNewBlame = ({ phase }: InstanceState<Values>, { failureRate }: Blame): boolean =>
+export const isNewBlame = ({ phase }: InstanceRolloutState<ValueSet>, { failureRate }: Blame): boolean =>
   'toleratedRate' in phase && isClearlyHigher(failureRate, phase.toleratedRate);
 
 /** When the next `tick` is due. */
-export function findNextTickMs(state: InstanceState<Values>, policy: RolloutPolicy): number | undefined {
+export function findNextTickMs(state: InstanceRolloutState<ValueSet>, policy: RolloutPolicy): number | undefined {
   const { phase, health, startedMs } = state;
   const isQuick = phase.kind === 'restarting' && phase.isQuick;
   const healthyMs = isQuick ? Math.min(policy.minHealthyMs, QUICK_HEALTHY_MS) : policy.minHealthyMs;
@@ -281,7 +282,11 @@ export function findNextTickMs(state: InstanceState<Values>, policy: RolloutPoli
   return startedMs + policy.healthyDeadlineMs;
 }
 
-function offerValues<V extends Values>(state: InstanceState<V>, values: V, nowMs: number): InstanceState<V> {
+function offerValues<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  values: V,
+  nowMs: number,
+): InstanceRolloutState<V> {
   const target = values.id === state.target.id ? values : state.target;
   if (values.id === state.wanted.id) return { ...state, wanted: values, target };
   const failure = keepPendingFailure(state);
@@ -299,15 +304,19 @@ function offerValues<V extends Values>(state: InstanceState<V>, values: V, nowMs
 }
 
 /** Keeps only a pending failure. Any other failure applies only to the wanted values. */
-function keepPendingFailure<V>({ failure }: InstanceState<V>): Failure<V> | undefined {
+function keepPendingFailure<V>({ failure }: InstanceRolloutState<V>): RolloutFailure<V> | undefined {
   return failure?.halt === 'pending' ? failure : undefined;
 }
 
-function selectNextValues<V>(state: InstanceState<V>, { isHalted }: { readonly isHalted: boolean }): V {
+function selectNextValues<V>(state: InstanceRolloutState<V>, { isHalted }: { readonly isHalted: boolean }): V {
   return isHalted ? (state.fallback ?? state.target) : state.wanted;
 }
 
-function moveToTarget<V extends Values>(state: InstanceState<V>, target: V, phase: Phase<V>): InstanceState<V> {
+function moveToTarget<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  target: V,
+  phase: Phase<V>,
+): InstanceRolloutState<V> {
   const failure = keepPendingFailure(state);
   return {
     ...state,
@@ -322,48 +331,54 @@ function moveToTarget<V extends Values>(state: InstanceState<V>, target: V, phas
   };
 }
 
-function giveUp<V>(state: InstanceState<V>): InstanceState<V> {
+function giveUp<V>(state: InstanceRolloutState<V>): InstanceRolloutState<V> {
   return { ...state, phase: { kind: 'running' }, health: { kind: 'unhealthy' } };
 }
 
-function findPreviousValues<V extends Values>({ phase, target }: InstanceState<V>): V {
+function findPreviousValues<V extends ValueSet>({ phase, target }: InstanceRolloutState<V>): V {
   return phase.kind === 'restarting' || phase.kind === 'curing' ? phase.previous : target;
 }
 
-function fail<V extends Values>(
-  state: InstanceState<V>,
+function fail<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
   previous: V,
   cause: string,
-  details?: Pick<Failure<V>, 'isFinding'>,
-): InstanceState<V> {
+  details?: Pick<RolloutFailure<V>, 'isFinding'>,
+): InstanceRolloutState<V> {
   const { target: values } = state;
   // The instance was already reverting to these values, so it has nothing else to try.
   if (previous.id === values.id) return giveUp(state);
-  const failure: Failure<V> = { values, previous, reason: `${cause} ${REVERTED_SUFFIX}`, halt: 'pending', ...details };
+  const failure: RolloutFailure<V> = {
+    values,
+    previous,
+    reason: `${cause} ${REVERTED_SUFFIX}`,
+    halt: 'pending',
+    ...details,
+  };
   return { ...moveToTarget(state, previous, { kind: 'recovering' }), failure };
 }
 
 /** The instance keeps the new values, because it has no turn in which to restart, and a shared dependency may be the cause. */
-function failOnProbation<V extends Values>(
-  state: InstanceState<V>,
-  details: Pick<Failure<V>, 'reason' | 'isFinding'>,
-): InstanceState<V> {
+function failOnProbation<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  details: Pick<RolloutFailure<V>, 'reason' | 'isFinding'>,
+): InstanceRolloutState<V> {
   const { phase, failure, target, wanted } = state;
   if (phase.kind !== 'probation' || failure !== undefined) return state;
   if (phase.previous.id === target.id || wanted.id !== target.id) return state;
   return { ...state, failure: { values: target, previous: phase.previous, halt: 'pending', ...details } };
 }
 
-function tolerate<V>(state: InstanceState<V>, toleratedRate: number): InstanceState<V> {
+function tolerate<V>(state: InstanceRolloutState<V>, toleratedRate: number): InstanceRolloutState<V> {
   const { phase } = state;
   return 'toleratedRate' in phase ? { ...state, phase: { ...phase, toleratedRate } } : state;
 }
 
-function attributeFinding<V extends Values>(
-  state: InstanceState<V>,
-  blame: Blame & Pick<Exit, 'isRollingOut'>,
+function attributeFinding<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  blame: Blame & Pick<ApplicationExit, 'isRollingOut'>,
   nowMs: number,
-): InstanceState<V> {
+): InstanceRolloutState<V> {
   const { phase, target, health } = state;
   if (!isNewBlame(state, blame)) return state;
   if (health.kind === 'unknown') return tolerate(state, blame.failureRate);
@@ -375,20 +390,26 @@ function attributeFinding<V extends Values>(
     : judged;
 }
 
-function revertCure<V extends Values>(
-  state: InstanceState<V>,
+function revertCure<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
   previous: V,
   cause: string,
   isInconclusive: boolean,
-): InstanceState<V> {
+): InstanceRolloutState<V> {
   const { target: values, wanted } = state;
-  const failure: Failure<V> = { values, previous, reason: `${cause} ${REVERTED_SUFFIX}`, halt: 'none', isInconclusive };
+  const failure: RolloutFailure<V> = {
+    values,
+    previous,
+    reason: `${cause} ${REVERTED_SUFFIX}`,
+    halt: 'none',
+    isInconclusive,
+  };
   const reverted = moveToTarget(state, previous, { kind: 'curing', previous });
   return { ...reverted, failure: reverted.failure ?? (values.id === wanted.id ? failure : undefined) };
 }
 
 function isCausedByChange(
-  state: InstanceState<Values>,
+  state: InstanceRolloutState<ValueSet>,
   event: { readonly isRollingOut: boolean },
   nowMs: number,
 ): boolean {
@@ -396,11 +417,11 @@ function isCausedByChange(
 }
 
 /** Returns undefined if the exit cannot be attributed to a change. */
-function attributeExit<V extends Values>(
-  state: InstanceState<V>,
-  exit: Exit,
+function attributeExit<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  exit: ApplicationExit,
   nowMs: number,
-): InstanceState<V> | undefined {
+): InstanceRolloutState<V> | undefined {
   const { phase, target } = state;
   if (!('previous' in phase) || phase.previous.id === target.id) return undefined;
   const { previous } = phase;
@@ -417,7 +438,10 @@ function attributeExit<V extends Values>(
  * Newer values may fix a crash, for example after a password rotation. Any other exit is left to the application's
  * supervisor.
  */
-function recoverFromExit<V extends Values>(state: InstanceState<V>, { isClean, isHalted }: Exit): InstanceState<V> {
+function recoverFromExit<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  { isClean, isHalted }: ApplicationExit,
+): InstanceRolloutState<V> {
   const { phase, target, wanted, failure } = state;
   if (isClean || wanted.id === target.id || wanted.id === failure?.values.id) return giveUp(state);
   if (phase.kind === 'starting' && phase.isFallback)
@@ -425,7 +449,11 @@ function recoverFromExit<V extends Values>(state: InstanceState<V>, { isClean, i
   return isHalted ? giveUp(state) : moveToTarget(state, wanted, { kind: 'curing', previous: target });
 }
 
-function tick<V extends Values>(state: InstanceState<V>, policy: RolloutPolicy, nowMs: number): InstanceState<V> {
+function tick<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  policy: RolloutPolicy,
+  nowMs: number,
+): InstanceRolloutState<V> {
   const { phase, health, wanted, target } = state;
   if (nowMs < (findNextTickMs(state, policy) ?? Number.POSITIVE_INFINITY)) return state;
   if (health.kind === 'healthy') {

@@ -1,20 +1,20 @@
 /** Operator-side rollout logic: the progress of each group under a configuration, and what has halted it. */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
-import type { Entry } from '../store.ts';
-import type { Change } from './change.ts';
+import type { StoreEntry } from '../store.ts';
+import type { RolloutChange } from './change.ts';
 import {
   ABANDONED_REASON,
   type Crash,
   formatGroupPrefix,
   type GroupName,
   type HaltSummary,
-  type Member,
   parseCrash,
   parseHalt,
   parseMember,
   parseRecordKey,
   parseTurn,
+  type RolloutMember,
   type Shortage,
   type Turn,
 } from './records.ts';
@@ -24,7 +24,7 @@ export interface ReportedHalt extends HaltSummary {
   readonly record: Turn | undefined;
 }
 
-export interface MemberRecord extends Member {
+export interface MemberRecord extends RolloutMember {
   /** Distinguishes processes that share an instance name. */
   readonly keyName: string;
 }
@@ -38,7 +38,7 @@ export interface GroupProgress extends GroupName {
   readonly turns: number;
   readonly halts: readonly ReportedHalt[];
   /** The changes that wait until more instances are serving. Empty if the group belongs to another prefix. */
-  readonly blocked: readonly Change[];
+  readonly blocked: readonly RolloutChange[];
   /** The instances that keep crashing outside a rollout. */
   readonly crashes: readonly Crash[];
 }
@@ -47,14 +47,14 @@ interface GroupAccumulator extends GroupName {
   readonly members: Map<string, MemberRecord>;
   readonly records: MemberRecord[];
   readonly halts: ReportedHalt[];
-  readonly blocked: Change[];
+  readonly blocked: RolloutChange[];
   readonly crashes: Crash[];
   readonly turns: Map<string, ReportedHalt | undefined>;
   readonly alive: Set<string>;
   hasOwnMembers: boolean;
 }
 
-type StoredEntry = Pick<Entry, 'key' | 'value' | 'modRevision'>;
+type StoredEntry = Pick<StoreEntry, 'key' | 'value' | 'modRevision'>;
 
 const toText = (bytes: ByteText): string => decodeUtf8(bytes) ?? '';
 
@@ -142,7 +142,8 @@ function toProgress({
 
 /** Selects the groups that read keys under `prefix`, without the records that describe their other prefixes. */
 export function selectReaders(groups: readonly GroupProgress[], prefix: string): GroupProgress[] {
-  const isRelevant = ({ stamps }: Member): boolean => Object.keys(stamps).some((range) => range.startsWith(prefix));
+  const isRelevant = ({ stamps }: RolloutMember): boolean =>
+    Object.keys(stamps).some((range) => range.startsWith(prefix));
   return groups.flatMap((group) => {
     const records = group.records.filter(isRelevant);
     return records.length > 0 || group.prefix.startsWith(prefix) ? { ...group, records } : [];
@@ -160,11 +161,13 @@ export function isRollingOut({ members, turns }: GroupProgress): boolean {
 }
 
 /** Finds the member that is next, but cannot restart because too few others are serving. */
-export const findBlockedMember = ({ members }: GroupProgress): (Member & { readonly shortage: Shortage }) | undefined =>
+export const findBlockedMember = ({
+  members,
+}: GroupProgress): (RolloutMember & { readonly shortage: Shortage }) | undefined =>
   members.find((member): member is MemberRecord & { shortage: Shortage } => member.shortage !== undefined);
 
 /** Lists the members that are older than version 0.5.0, and so obey neither `minAvailable` nor a pause. */
-export const listOlderMembers = ({ members }: GroupProgress): Member[] =>
+export const listOlderMembers = ({ members }: GroupProgress): RolloutMember[] =>
   members.filter(({ availability }) => availability === undefined);
 
 /** Names the members that cannot see a pause of the prefix that the groups were read for. */

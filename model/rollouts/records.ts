@@ -8,7 +8,7 @@
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isString, parseObjectOrEmpty } from '../json.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
 import { decodeName } from '../renderer-report.ts';
-import { type Change, isChange, isStamps, type Stamps } from './change.ts';
+import { isChange, isStamps, type RolloutChange, type Stamps } from './change.ts';
 import { isPause, type Pause } from './controls.ts';
 
 export interface GroupName {
@@ -19,9 +19,9 @@ export interface GroupName {
 
 /** A group's directories. In those marked as leased, an instance's key expires when the instance disappears. */
 export const SECTIONS = {
-  /** Leased: a {@link Member} for each instance. */
+  /** Leased: a {@link RolloutMember} for each instance. */
   members: 'members/',
-  /** Leased: a copy of a {@link Member} whose group belongs to another prefix. */
+  /** Leased: a copy of a {@link RolloutMember} whose group belongs to another prefix. */
   readers: 'readers/',
   /** Leased: a marker for each member that is starting or unhealthy. */
   unhealthy: 'unhealthy/',
@@ -74,9 +74,9 @@ export interface Turn {
   /** Unique for each attempt. A halt that results from the turn inherits it. */
   readonly id: string;
   readonly instance: string;
-  readonly change: Change;
+  readonly change: RolloutChange;
   /** The change that the instance ran previously. */
-  readonly previous?: Change | undefined;
+  readonly previous?: RolloutChange | undefined;
 }
 
 export interface Halt extends Turn {
@@ -97,13 +97,13 @@ export interface Crash extends Omit<Halt, 'previous' | 'pause' | 'isFinding'> {
   readonly atMs: number;
 }
 
-export interface Call {
+interface Call {
   readonly isAnswered: boolean;
 }
 
 /** The latest values with which an instance on the track has been healthy. */
 export interface Baseline {
-  readonly change: Change;
+  readonly change: RolloutChange;
   /** Whether an instance has restarted with these values, which lets the other instances restart in parallel. */
   readonly isTested: boolean;
 }
@@ -131,7 +131,7 @@ export interface HaltSummary extends Pick<Halt, 'instance' | 'reason' | 'log' | 
 }
 
 /** The optional fields after `halt` are absent before version 0.5.0. */
-export interface Member extends GroupName {
+export interface RolloutMember extends GroupName {
   readonly instance: string;
   readonly state: MemberState;
   /** The state of this prefix that the instance last read. The instance is running it if it is `current`. */
@@ -159,7 +159,7 @@ export const ABANDONED_REASON = 'disappeared during its restart';
 /** Only version 0.4.0 shows this to operators. */
 export const PAUSED_REASON = 'is held back by a pause';
 
-export function formatRecord(rollout: Turn | Halt | Crash | Call | Baseline | Member | undefined): string {
+export function formatRecord(rollout: Turn | Halt | Crash | Call | Baseline | RolloutMember | undefined): string {
   return JSON.stringify({ runs: 0, labels: {}, process: '', node: '', rollout });
 }
 
@@ -200,7 +200,7 @@ export function parseBaseline(text: string): Baseline | undefined {
   return isChange(change) ? { change, isTested: isTested === true } : undefined;
 }
 
-export function parseMember(text: string): Member | undefined {
+export function parseMember(text: string): RolloutMember | undefined {
   const fields = parseFields(text);
   const { prefix, group, instance, state, stamps, release = 0, runs = 0, reason, check } = fields;
   const { halt, availability, shortage } = fields;
@@ -214,7 +214,7 @@ export function parseMember(text: string): Member | undefined {
     // A later version may add availabilities.
     isOptionalString(availability) &&
     (shortage === undefined || isShortage(shortage));
-  return isValid ? (fields as unknown as Member) : undefined;
+  return isValid ? (fields as unknown as RolloutMember) : undefined;
 }
 
 const isCount = (value: unknown): value is number => isIntegerUpTo(value, Number.MAX_SAFE_INTEGER);

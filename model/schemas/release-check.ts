@@ -35,7 +35,7 @@ export interface SchemaSubject {
   readonly folder: SchemaDirectory;
 }
 
-export interface SchemaViolation {
+interface SchemaViolation {
   readonly prefix: ByteText;
   readonly rule: string;
 }

@@ -9,7 +9,7 @@ export interface Tally {
 }
 
 /** One tally per tick, oldest first. */
-export type Series = readonly Tally[];
+export type TallySeries = readonly Tally[];
 
 export interface Evidence {
   readonly own: Tally;
@@ -50,20 +50,20 @@ export const isClearlyHigher = (rate: number, reference: number): boolean =>
   rate >= Math.min(2 * reference, (1 + reference) / 2) + EXCESS_MIN;
 
 /** `own` starts when the instance last started. `others` covers the same ticks. */
-export const judgeInstance = (own: Series, others: Series): Evidence | undefined =>
+export const judgeInstance = (own: TallySeries, others: TallySeries): Evidence | undefined =>
   findEvidence(own, others, {
     isHigh: (evidence) => isClearlyHigher(measureRate(evidence.own), measureRate(evidence.others)),
     isCertain: (evidence) => measureSignificance(evidence) >= SIGNIFICANCE,
   });
 
-export const judgeRoute = (responses: Series): Evidence | undefined =>
+export const judgeRoute = (responses: TallySeries): Evidence | undefined =>
   findEvidence(responses, [], { isHigh: ({ own }) => measureRate(own) > 0.5, isCertain: () => true });
 
 /**
  * Ending a finding takes its own evidence, so that a steady failure rate near the threshold writes nothing. `series` must not
  * start before the finding.
  */
-export function hasRecovered(series: Series, { own, others }: Evidence): boolean {
+export function hasRecovered(series: TallySeries, { own, others }: Evidence): boolean {
   const toleratedRate = measureRate(others) + (measureRate(own) - measureRate(others)) / 4;
   let recent = NO_REQUESTS;
   for (let age = 0; age < series.length; age++) {
@@ -77,7 +77,7 @@ export function hasRecovered(series: Series, { own, others }: Evidence): boolean
  * In some window, the failure rate must be high for certain with and without the worst spike, and stay high without the worst of
  * the remaining ticks, which may be a second one. Returns the counts of the whole window.
  */
-function findEvidence(own: Series, others: Series, criteria: Criteria): Evidence | undefined {
+function findEvidence(own: TallySeries, others: TallySeries, criteria: Criteria): Evidence | undefined {
   if (own.length < PERSISTENT_TICKS) return undefined;
   for (const length of WINDOWS) {
     const start = Math.max(0, own.length - length);
@@ -102,7 +102,7 @@ function isLasting(window: readonly Evidence[], criteria: Criteria): boolean {
   return criteria.isHigh(sumTicks(calmest.slice(0, Math.max(1, rest.length - SPIKE_TICKS + 1))));
 }
 
-function sumTallies(series: Series, start = 0): Tally {
+function sumTallies(series: TallySeries, start = 0): Tally {
   let requests = 0;
   let failures = 0;
   for (let at = start; at < series.length; at++) {

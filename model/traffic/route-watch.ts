@@ -8,8 +8,8 @@ import {
   judgeInstance,
   judgeRoute,
   NO_REQUESTS,
-  type Series,
   type Tally,
+  type TallySeries,
 } from './judge.ts';
 import { FAILURE_KINDS, type FailureKind, type Finding } from './records.ts';
 
@@ -38,7 +38,7 @@ export interface ObservedInstance extends Attempts {
   readonly incarnation: string;
 }
 
-export type Observation = Omit<Finding, 'node' | 'route'>;
+type Observation = Omit<Finding, 'node' | 'route'>;
 
 /** Keeps only the ticks with requests, because most routes of a large fleet are idle. */
 class Subject {
@@ -99,9 +99,9 @@ const toTally = ({ requests, failures }: Attempts): Tally => ({
 /** The attempts that an instance must stand out from. They include its own. */
 interface References {
   /** Without the instances that are known to fail, which would hide the next one. */
-  readonly all: Series;
+  readonly all: TallySeries;
   /** By the instance's first tick: also without the first {@link SETTLE_TICKS} of newer instances. */
-  readonly settled: ReadonlyMap<number, Series>;
+  readonly settled: ReadonlyMap<number, TallySeries>;
 }
 
 export class RouteWatch {
@@ -146,7 +146,7 @@ export class RouteWatch {
       if (isUnreachable) subject.unreachableTicks = 0;
       this.#judge(subject, { instance: id, endpoints: [endpoint], sinceMs: nowMs }, (own) => {
         references ??= this.#sumReferences();
-        const compare = (total: Series): Evidence | undefined =>
+        const compare = (total: TallySeries): Evidence | undefined =>
           judgeInstance(own, subtract(total.slice(-own.length), own));
         const evidence = compare(references.all);
         return evidence && compare(references.settled.get(subject.firstTick) ?? own) && evidence;
@@ -159,7 +159,7 @@ export class RouteWatch {
     const newestFirst = [...this.#instances.values()].sort((a, b) => b.firstTick - a.firstTick);
     let total = this.#attempts.toSeries(tick);
     for (const each of newestFirst) if (each.observation !== undefined) total = subtract(total, each.toSeries(tick));
-    const [all, settled] = [total, new Map<number, Series>()];
+    const [all, settled] = [total, new Map<number, TallySeries>()];
     for (const each of newestFirst) {
       if (!settled.has(each.firstTick)) settled.set(each.firstTick, total);
       if (each.observation === undefined) total = subtract(total, each.toSeries(tick, each.firstTick + SETTLE_TICKS));

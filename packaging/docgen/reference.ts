@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import { generateClient } from './client/section.ts';
 import { generateCommands } from './commands/section.ts';
 import { formatPage, formatTable } from './common/markdown.ts';
-import type { GeneratedFile, Section } from './common/section.ts';
+import type { GeneratedFile, ReferenceSection } from './common/section.ts';
 import { generateFields } from './fields/section.ts';
 import { generateMonitoring } from './monitoring/section.ts';
 import { generateTemplates } from './templates/section.ts';
@@ -13,7 +13,7 @@ export const GENERATED_DIRECTORIES = ['docs/reference', 'schemas'];
 
 const GENERATORS = [generateCommands, generateFields, generateTemplates, generateMonitoring, generateClient];
 
-export async function generateReference(): Promise<Section> {
+export async function generateReference(): Promise<ReferenceSection> {
   const sections = await Promise.all(GENERATORS.map((generate) => generate()));
   const files = sections.flatMap((section) => section.files);
   return { files: [formatIndex(files), ...files], entries: sections.flatMap(({ entries }) => entries) };

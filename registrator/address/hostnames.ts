@@ -2,8 +2,14 @@
 
 import { withTimeout } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import type { Service } from '../service/service.ts';
-import { chooseAddress, LOOKUP_WAIT_MS, type Lookup, lookupAll, withResolvedAddress } from './resolve-hostname.ts';
+import type { AgentService } from '../service/service.ts';
+import {
+  chooseAddress,
+  type HostnameLookup,
+  LOOKUP_WAIT_MS,
+  lookupAll,
+  withResolvedAddress,
+} from './resolve-hostname.ts';
 
 export const REFRESH_MS = 30_000;
 export const RETRY_MS = 5_000;
@@ -23,7 +29,7 @@ export interface HostnameResolverDeps {
   readonly log: Logger;
   /** Called when the first lookup completes and whenever the address changes. */
   readonly onChange: (name: string) => void;
-  readonly lookup?: Lookup;
+  readonly lookup?: HostnameLookup;
 }
 
 export class HostnameResolver {
@@ -34,7 +40,7 @@ export class HostnameResolver {
     this.#deps = deps;
   }
 
-  add({ consul }: Service): void {
+  add({ consul }: AgentService): void {
     const name = consul?.hostname;
     if (name === undefined) return;
     const resolution = this.#resolutions.get(name) ?? { sinceMs: Date.now(), users: 0 };
@@ -46,7 +52,7 @@ export class HostnameResolver {
     });
   }
 
-  delete({ consul }: Service): void {
+  delete({ consul }: AgentService): void {
     const name = consul?.hostname ?? '';
     const resolution = this.#resolutions.get(name);
     if (resolution === undefined || --resolution.users > 0) return;
@@ -55,11 +61,11 @@ export class HostnameResolver {
   }
 
   /** Returns a promise while the first lookup for this service is in progress. */
-  pending({ consul }: Service): Promise<void> | undefined {
+  pending({ consul }: AgentService): Promise<void> | undefined {
     return this.#resolutions.get(consul?.hostname ?? '')?.pending;
   }
 
-  apply(service: Service): Service {
+  apply(service: AgentService): AgentService {
     const { ip, sinceMs } = this.#resolutions.get(service.consul?.hostname ?? '') ?? {};
     return withResolvedAddress(service, ip, sinceMs);
   }

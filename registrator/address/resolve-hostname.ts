@@ -3,16 +3,16 @@ import { lookup } from 'node:dns/promises';
 import { isIPv4 } from 'node:net';
 import { withTimeout } from '../../lib/async/wait.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import { isLinkLocal, isLoopback, isWildcard } from './host.ts';
 
 /** How long a registration waits for its first lookup. */
 export const LOOKUP_WAIT_MS = 2_000;
 
 /** Resolves to an empty list if the lookup fails. */
-export type Lookup = (name: string) => Promise<readonly string[]>;
+export type HostnameLookup = (name: string) => Promise<readonly string[]>;
 
-export const lookupAll: Lookup = (name) =>
+export const lookupAll: HostnameLookup = (name) =>
   lookup(name, { all: true }).then(
     (found) => found.map(({ address }) => address),
     () => [],
@@ -41,7 +41,7 @@ export async function resolveHostname(name: string, ownAddress: string | undefin
 }
 
 /** Applies a lookup result. An unresolved service is visible only to clients that resolve the hostname themselves. */
-export function withResolvedAddress(service: Service, ip: string | undefined, sinceMs = Date.now()): Service {
+export function withResolvedAddress(service: AgentService, ip: string | undefined, sinceMs = Date.now()): AgentService {
   const { consul } = service;
   if (consul?.hostname === undefined) return service;
   if (ip !== undefined) return { ...service, ip };

@@ -13,7 +13,7 @@ import { LocalNode } from '../catalog/local-node.ts';
 import { createEncodeErrorLogger } from '../layouts/entries.ts';
 import { EntryIndex } from '../layouts/entry-index.ts';
 import { parseLayout } from '../layouts/layouts.ts';
-import type { Service, ServiceSet } from '../service/service.ts';
+import type { AgentService, ServiceSet } from '../service/service.ts';
 import { Reconciler, type RemoteInput } from '../write/reconcile.ts';
 import { EtcdRegistry, type StoreClient } from '../write/registries/etcd-registry.ts';
 import type { Registry } from '../write/registries/registry.ts';
@@ -24,8 +24,6 @@ import { collectReads, ReportSource } from './reports.ts';
 import { countByName, gatherServices, type ServiceCollector } from './service-collector.ts';
 import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
 import { UnpublishedRoutes } from './unpublished-routes.ts';
-
-export type { AgentOptions };
 
 /**
  * Determines what happens to the keys when the agent stops. `release` deletes them, `keep` leaves them until their TTL
@@ -50,9 +48,9 @@ export interface RunningAgent extends Pick<ServiceCollector, 'reload' | 'definit
    */
   readonly loaded: Promise<void>;
   /** Returns the services that should currently be registered, keyed by `<name>/<id>`. */
-  services(): ReadonlyMap<string, Service>;
+  services(): ReadonlyMap<string, AgentService>;
   /** Like {@link services}, but unordered, updated in place, and without services that the agent may not write. */
-  permittedServices(): ReadonlyMap<string, Service>;
+  permittedServices(): ReadonlyMap<string, AgentService>;
   readonly node: LocalNode;
   readonly writes: WriteStatus;
   /** Records a heartbeat for checks with a `ttl`; `failure` is the reason if the service is not healthy. */
@@ -120,7 +118,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   const findUsable = isReplica ? undefined : createUsableFinder(registry, layouts);
   const collector = gatherServices(options, log, () => onChange(), findUsable);
   const { state } = collector;
-  const omitDenied = (services: ReadonlyMap<string, Service>): ReadonlyMap<string, Service> => {
+  const omitDenied = (services: ReadonlyMap<string, AgentService>): ReadonlyMap<string, AgentService> => {
     const { denials } = writer.status;
     return denials.size === 0 ? services : new Map([...services].filter(([, { name }]) => !denials.has(name)));
   };

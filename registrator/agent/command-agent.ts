@@ -8,7 +8,7 @@ import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Updater } from '../../exec/config/updater.ts';
 import { findListeningHost, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from '../../exec/health.ts';
-import { type Registration, Supervisor } from '../../exec/supervisor.ts';
+import { type CommandRegistration, Supervisor } from '../../exec/supervisor.ts';
 import { type CheckDefinition, makeCheck } from '../../health-checks/definition.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
@@ -16,10 +16,11 @@ import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
 import { formatDefaultId, parseWeightAttribute } from '../../model/services/instance.ts';
 import type { SourceContext } from '../definitions/source-context.ts';
-import type { Service, ServiceChange } from '../service/service.ts';
+import type { AgentService, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import type { Source } from '../sources/source.ts';
-import { type AgentOptions, type AgentStore, startAgent } from './agent.ts';
+import { type AgentStore, startAgent } from './agent.ts';
+import type { AgentOptions } from './agent-options.ts';
 import { findOwnAddress } from './agent-options.ts';
 import { OverrideWatch } from './overrides.ts';
 
@@ -104,7 +105,7 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
     const listening = await waitUntilListening(options, log, signal);
     if (listening !== undefined && !signal.aborted) source.register(listening, report);
   };
-  const registration: Registration = {
+  const registration: CommandRegistration = {
     async drain() {
       // An unregistered service has no clients to drain.
       if (!source.drain()) return 0;
@@ -135,14 +136,14 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
   }).run();
 }
 
-const getsRequests = ({ state, attrs }: Service): boolean => state === 'up' && parseWeightAttribute(attrs) > 0;
+const getsRequests = ({ state, attrs }: AgentService): boolean => state === 'up' && parseWeightAttribute(attrs) > 0;
 
-export function identifyService(options: ExecOptions): Pick<Service, 'id' | 'name'> {
+export function identifyService(options: ExecOptions): Pick<AgentService, 'id' | 'name'> {
   const name = options.name ?? basename(options.command[0]);
   return { id: options.id ?? formatDefaultId(options.hostname, name, options.port, 'tcp'), name };
 }
 
-function buildCommandService(options: ExecOptions): Service | undefined {
+function buildCommandService(options: ExecOptions): AgentService | undefined {
   const ip = findOwnAddress(options);
   if (ip === undefined) return undefined;
   return {
@@ -163,13 +164,17 @@ class CommandSource implements Source {
   readonly name = 'exec';
   readonly #checks: readonly CheckDefinition[];
   readonly #findAddress: () => string | undefined;
-  #service: Service | undefined;
+  #service: AgentService | undefined;
   /** The address that the checks probe, and the callback for their results. Undefined unless the service is up. */
   #checkTarget: { readonly ip: string; report(isHealthy: boolean): void } | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
 
-  constructor(service: Service | undefined, checks: readonly CheckDefinition[], findAddress: () => string | undefined) {
+  constructor(
+    service: AgentService | undefined,
+    checks: readonly CheckDefinition[],
+    findAddress: () => string | undefined,
+  ) {
     this.#findAddress = findAddress;
     this.#service = service;
     this.#checks = checks;

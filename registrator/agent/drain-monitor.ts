@@ -22,7 +22,7 @@ import {
   toOverrideState,
 } from '../../model/services/drain-record.ts';
 import { OVERRIDES_PREFIX, parseOverride, serializeOverride } from '../../model/services/override.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { DrainedInstance } from './overrides.ts';
 
 const RETRY_MS = { first: 100, longest: 30_000 };
@@ -101,7 +101,7 @@ export class DrainMonitor {
     return isDone;
   }
 
-  async #check(path: string, service: Service): Promise<boolean> {
+  async #check(path: string, service: AgentService): Promise<boolean> {
     const { client, root, log } = this.#deps;
     const options = { signal: this.#stop.signal };
     const keys = [OVERRIDES_PREFIX + path, DRAINS_PREFIX + path, root + path] as const;

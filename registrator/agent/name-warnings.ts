@@ -1,7 +1,7 @@
 /** Warns about names that would break a proxy's configuration when a template renders them. */
 import { findInvisibleCharacters } from '../../lib/formats/invisible.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 
 /**
  * The characters that HAProxy accepts in a server name, plus `@` and brackets, which the agent uses to append an
@@ -20,7 +20,7 @@ export class NameWarnings {
     this.#log = log;
   }
 
-  check(services: readonly Service[]): void {
+  check(services: readonly AgentService[]): void {
     for (const { name, id, origin } of services) {
       if (SAFE_NAME.test(name) && SAFE_NAME.test(id)) continue;
       const service = `${name}/${id}`;

@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { CallOptions } from '../../client/kv/api.ts';
 import { DENIED_RETRY_MS, ignoreDenial, isDenial } from '../../client/kv/denial.ts';
-import { decodeText, type KeyRange, keyBytes, prefixRange } from '../../client/kv/key.ts';
+import { decodeText, keyBytes, prefixRange, type RequestRange } from '../../client/kv/key.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import { get } from '../../client/kv/txn.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -20,7 +20,7 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { stripPort } from '../../model/services/former-id.ts';
 import { OVERRIDES_PREFIX, type Override, parseOverride } from '../../model/services/override.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { RemoteInput } from '../write/reconcile.ts';
 import type { RunningAgent } from './agent.ts';
 
@@ -34,11 +34,11 @@ export const OVERRIDE_RANGES_MAX = 100;
 type Scope = ReadonlyMap<string, boolean>;
 /** Keyed by `<name>/<id>`. */
 type StoredOverrides = ReadonlyMap<string, { readonly text: string; readonly revision: number }>;
-type RangeResults = readonly (RangeList & KeyRange)[];
+type RangeResults = readonly (RangeList & RequestRange)[];
 type OverrideTarget = Pick<RunningAgent, 'permittedServices' | 'setOverrides' | 'setOverrideSource'>;
 
 export interface DrainedInstance {
-  readonly service: Service;
+  readonly service: AgentService;
   /** The revision at which its override last changed. */
   readonly revision: number;
 }
@@ -46,7 +46,7 @@ export interface DrainedInstance {
 /** A nonexistent key, watched so that an agent with no instances still detects outages. */
 const IDLE_SCOPE: Scope = new Map([['', false]]);
 
-function findScope(services: ReadonlyMap<string, Service>): Scope {
+function findScope(services: ReadonlyMap<string, AgentService>): Scope {
   const paths = new Map<string, boolean>();
   for (const [path, { name, consul }] of services) {
     if (paths.size > OVERRIDE_RANGES_MAX) break;
@@ -94,7 +94,7 @@ function parseOverrides(values: StoredOverrides, log: Logger, known?: StoredOver
 /** Returns the services' current overrides, or an empty map if the store cannot be read. */
 export async function readOverrides(
   client: KeyCalls,
-  services: ReadonlyMap<string, Service>,
+  services: ReadonlyMap<string, AgentService>,
   log: Logger,
 ): Promise<ReadonlyMap<string, Override>> {
   try {

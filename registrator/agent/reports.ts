@@ -10,22 +10,22 @@ import {
 import { formatEndpoint } from '../../model/services/instance.ts';
 import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
-import { fullName, type Service, type ServiceSet } from '../service/service.ts';
+import { type AgentService, fullName, type ServiceSet } from '../service/service.ts';
 import { ChangeCursor, listKeysToUpdate } from '../service/tracked-map.ts';
 import type { RecordSource } from '../write/records.ts';
 
-const mayHaveRecord = ({ failures, state, reads }: Service): boolean =>
+const mayHaveRecord = ({ failures, state, reads }: AgentService): boolean =>
   failures !== undefined || state === 'starting' || (reads ?? []).length > 0;
 
 export class ReportSource implements RecordSource {
   readonly #agentName: string;
   readonly #services: ServiceSet;
   readonly #log: Logger;
-  readonly #cursor = new ChangeCursor<Service>();
+  readonly #cursor = new ChangeCursor<AgentService>();
   /** The services for which {@link mayHaveRecord} is true, keyed by `<name>/<id>`. */
-  readonly #candidates = new Map<string, Service>();
+  readonly #candidates = new Map<string, AgentService>();
   /** The latest record of each failing service. It is current while it matches the value in `#failures`. */
-  readonly #serializedFailures = new WeakMap<Service, string>();
+  readonly #serializedFailures = new WeakMap<AgentService, string>();
   /** Failure records by key, for services that are failing or have not passed their checks since this agent started. */
   #failures: ReadonlyMap<string, string> = new Map();
   #isFull = false;
@@ -68,7 +68,7 @@ export class ReportSource implements RecordSource {
     return records;
   }
 
-  #listCandidates(): Service[] {
+  #listCandidates(): AgentService[] {
     const services = this.#services.liveServices();
     for (const name of listKeysToUpdate(services, this.#candidates, this.#cursor.advance(services))) {
       const service = services.get(name);
@@ -80,7 +80,7 @@ export class ReportSource implements RecordSource {
     return [...(isOverLimit ? this.#services.services() : this.#candidates).values()];
   }
 
-  #serializeFailure(service: Service, previous: string | undefined): string {
+  #serializeFailure(service: AgentService, previous: string | undefined): string {
     if (previous !== undefined && previous === this.#serializedFailures.get(service)) return previous;
     const value = JSON.stringify(mergeWithPrevious(previous, buildFailureRecord(service, this.#agentName)));
     this.#serializedFailures.set(service, value);
@@ -99,7 +99,7 @@ export class ReportSource implements RecordSource {
   }
 }
 
-function buildFailureRecord(service: Service, agent: string): FailureRecord {
+function buildFailureRecord(service: AgentService, agent: string): FailureRecord {
   const failures = (service.failures ?? []).toSorted((a, b) => a.sinceMs - b.sinceMs);
   const { zone } = service.attrs;
   return {
@@ -146,7 +146,7 @@ function parseFailedChecks(text: string): FailedCheck[] {
 }
 
 /** Merges the declared keys by service, because its instances usually read the same ones. */
-export function collectReads(services: Iterable<Service>): Record<string, string[]> {
+export function collectReads(services: Iterable<AgentService>): Record<string, string[]> {
   const reads = new Map<string, Set<string>>();
   for (const { name, reads: keys = [] } of services) {
     if (keys.length === 0) continue;
@@ -157,7 +157,7 @@ export function collectReads(services: Iterable<Service>): Record<string, string
   return Object.fromEntries(Array.from(reads, ([name, keys]) => [name, [...keys].sort().slice(0, READS_MAX)]));
 }
 
-function buildReadsRecords(agent: string, services: readonly Service[]): [string, string][] {
+function buildReadsRecords(agent: string, services: readonly AgentService[]): [string, string][] {
   return Object.entries(collectReads(services)).map(([name, keys]) => {
     const record: ReadsRecord = { host: agent, keys };
     return [`${READS_PREFIX}${name}/${agent}`, JSON.stringify(record)];

@@ -14,7 +14,7 @@ import { HealthMonitor } from '../health/monitor.ts';
 import { WithdrawalGuard } from '../health/withdrawal-guard.ts';
 import { InvalidRouteLogger } from '../service/invalid-routes.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import { createApiSources } from '../sources/api/sources.ts';
 import { DockerSource } from '../sources/docker/source.ts';
@@ -84,8 +84,8 @@ export function gatherServices(
   const names = new NameWarnings(log);
   const invalidRoutes = new InvalidRouteLogger(log);
   // Later stages detect unchanged services by object identity.
-  const copies = new WeakMap<Service, Service>();
-  const withNode = (service: Service): Service => {
+  const copies = new WeakMap<AgentService, AgentService>();
+  const withNode = (service: AgentService): AgentService => {
     if (service.node !== undefined) return service;
     if (!copies.has(service)) copies.set(service, { ...service, node: options.hostname });
     return copies.get(service)!;
@@ -196,6 +196,6 @@ function createSources(options: AgentOptions, checks: CheckContext, log: Logger)
   return sources;
 }
 
-export function countByName(services: Iterable<Service>): Record<string, number> {
+export function countByName(services: Iterable<AgentService>): Record<string, number> {
   return Object.fromEntries([...groupBy(services, ({ name }) => name)].map(([name, { length }]) => [name, length]));
 }

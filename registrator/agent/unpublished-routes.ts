@@ -3,7 +3,7 @@ import type { Logger } from '../../lib/log/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { hasRouteLayout, MISSING_ROUTE_LAYOUT, ROUTE_ROOT } from '../layouts/route-layout.ts';
-import type { Service, ServiceSet } from '../service/service.ts';
+import type { AgentService, ServiceSet } from '../service/service.ts';
 
 const DENIED = `the agent's user needs readwrite permission on ${ROUTE_ROOT}`;
 
@@ -42,7 +42,7 @@ export class UnpublishedRoutes {
   }
 }
 
-function listRoutedNames(services: ReadonlyMap<string, Service>): string[] {
+function listRoutedNames(services: ReadonlyMap<string, AgentService>): string[] {
   const names = new Set<string>();
   for (const { name, routes } of services.values()) if (routes !== undefined) names.add(name);
   return [...names];

@@ -27,7 +27,7 @@ import { SparseIndex } from './sparse-index.ts';
 export type ListedInstance = CatalogInstance;
 
 /** Called once per batch of changes. `revision` does not advance if only a hold changed. */
-export type CatalogListener = (settled: SettleResult, revision: number) => void;
+type CatalogListener = (settled: SettleResult, revision: number) => void;
 
 export type CatalogStore = MirrorClient & Partial<Pick<KeyCalls, 'requestProgress'>>;
 export type CatalogRoot = Pick<Layout, 'root' | 'isImplicit'>;

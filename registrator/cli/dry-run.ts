@@ -1,7 +1,7 @@
 /** `--dry-run`: compares the keys that the agent would write with those in the store. Writes nothing. */
 
 import type { Logger } from '../../lib/log/log.ts';
-import type { Entry } from '../layouts/entries.ts';
+import type { LayoutEntry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { type LeaseLookup, planWrites } from '../write/plan.ts';
 import { PreviousRun, type SweepOptions } from '../write/previous-run.ts';
@@ -18,7 +18,7 @@ const ALL_LEASES_LIVE: LeaseLookup = { isOwn: () => false, isLive: (id) => id !=
 
 /** Returns one line for each key that would be added (`+`), changed (`~`) or removed (`-`). */
 export async function previewWrites(
-  entries: ReadonlyMap<string, Entry>,
+  entries: ReadonlyMap<string, LayoutEntry>,
   options: PreviewOptions,
   registry: Registry,
   log: Logger,

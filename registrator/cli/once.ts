@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { Layout } from '../layouts/layout.ts';
-import { fullName, type Service } from '../service/service.ts';
+import { type AgentService, fullName } from '../service/service.ts';
 import { NO_ADDRESS_MESSAGE } from '../sources/docker/skipped-ports.ts';
 
 /**
@@ -55,7 +55,7 @@ export class CountingLogger implements Logger {
 }
 
 /** Describes the services that a layout omits because their checks are not passing. */
-export function describeOmittedServices(services: Iterable<Service>, layouts: readonly Layout[]): string[] {
+export function describeOmittedServices(services: Iterable<AgentService>, layouts: readonly Layout[]): string[] {
   return [...services]
     .filter(({ state }) => state === 'starting' || state === 'failing')
     .filter((service) => layouts.some((layout) => layout.toKeyValue(service) === undefined))

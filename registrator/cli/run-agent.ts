@@ -24,14 +24,15 @@ import type { Environment } from '../../lib/flags/environment.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { formatKubernetesWriter } from '../../model/fleet/kubernetes-record.ts';
 import { parseTaggedRules } from '../address/tagged.ts';
-import { type AgentOptions, type StopPolicy, startAgent } from '../agent/agent.ts';
+import { type StopPolicy, startAgent } from '../agent/agent.ts';
+import type { AgentOptions } from '../agent/agent-options.ts';
 import { DrainMonitor } from '../agent/drain-monitor.ts';
 import { OverrideWatch, readOverrides } from '../agent/overrides.ts';
 import { gatherServices } from '../agent/service-collector.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../definitions/labels/naming.ts';
 import { buildEntries, createEncodeErrorLogger } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import { type ContainerFilter, parseFilter } from '../sources/docker/filter.ts';
 import { DIALECTS, type Dialect } from '../sources/files/dialect.ts';
 import { withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
@@ -258,7 +259,7 @@ async function runDryRun(
 ): Promise<number> {
   const { layouts = [], hostname, docker, scansAll } = options;
   const collector = gatherServices(options, log, () => {});
-  let services: readonly Service[];
+  let services: readonly AgentService[];
   try {
     await Promise.race([collector.ready, waitForAbort(signal)]);
     signal.throwIfAborted();

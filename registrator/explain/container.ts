@@ -2,7 +2,7 @@
 import { formatEndpoint, type ServiceState } from '../../model/services/instance.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { LayoutError } from '../layouts/template-layout.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { ContainerReport, PortReport } from '../sources/docker/services.ts';
 import { describeLiveState, type LiveStates } from './live-states.ts';
 import { describeSetting, explainRoutes } from './routes.ts';
@@ -52,7 +52,7 @@ function formatPortLines(
   ]);
 }
 
-function formatKeyLine(layout: Layout, service: Service): string {
+function formatKeyLine(layout: Layout, service: AgentService): string {
   try {
     const pair = layout.toKeyValue(service);
     if (pair !== undefined) return `${pair.key} = ${pair.value}`;
@@ -63,7 +63,7 @@ function formatKeyLine(layout: Layout, service: Service): string {
   }
 }
 
-function formatOriginLines({ settings, rule }: PortReport, service: Service, container: string): string[] {
+function formatOriginLines({ settings, rule }: PortReport, service: AgentService, container: string): string[] {
   const defaultName = service.name.startsWith(container) ? 'the container' : 'the image';
   const name = settings.get('name')?.value ? settings.get('name')!.source : defaultName;
   const address = settings.get('address')?.value ? settings.get('address')!.source : "the agent's flags";

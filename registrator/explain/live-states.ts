@@ -1,17 +1,17 @@
 /** Queries the running agent for its services' states, which depend on health checks and on other instances. */
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 
 const TIMEOUT_MS = 2_000;
 
 /** Service states, keyed by `<name>/<id>`. */
-export type LiveStates = ReadonlyMap<string, Pick<Service, 'state' | 'held' | 'delayedUntil'>>;
+export type LiveStates = ReadonlyMap<string, Pick<AgentService, 'state' | 'held' | 'delayedUntil'>>;
 
 /** Resolves to undefined if no agent responds at the `--listen` address. */
 export async function fetchLiveStates({ host, port }: { host: string; port: number }): Promise<LiveStates | undefined> {
   try {
     const urlHost = host.includes(':') ? `[${host}]` : host;
     const response = await fetch(`http://${urlHost}:${port}/services`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-    const services = (await response.json()) as Service[];
+    const services = (await response.json()) as AgentService[];
     return new Map(services.map((service) => [`${service.name}/${service.id}`, service]));
   } catch {
     return undefined;
@@ -19,7 +19,7 @@ export async function fetchLiveStates({ host, port }: { host: string; port: numb
 }
 
 /** Returns a human-readable description of a service's state. */
-export function describeLiveState(states: LiveStates, service: Pick<Service, 'name' | 'id'>): string {
+export function describeLiveState(states: LiveStates, service: Pick<AgentService, 'name' | 'id'>): string {
   const live = states.get(`${service.name}/${service.id}`);
   if (live === undefined) return 'the running agent has no record of this instance';
   if (!live.held && live.delayedUntil !== undefined) {

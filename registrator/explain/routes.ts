@@ -1,13 +1,13 @@
 import { formatRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';
-import type { Setting } from '../definitions/labels/settings.ts';
+import type { LabelSetting } from '../definitions/labels/settings.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { hasRouteLayout, MISSING_ROUTE_LAYOUT } from '../layouts/route-layout.ts';
 import { describeInvalidRoutes } from '../service/invalid-routes.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 
 /** `source` is the setting that declares the routes. `layouts` is undefined if the agent's layouts are unknown. */
 export function explainRoutes(
-  declared: Service['routes'],
+  declared: AgentService['routes'],
   source: string | undefined,
   layouts: readonly Layout[] | undefined,
 ): string[] {
@@ -24,7 +24,7 @@ export function explainRoutes(
 }
 
 /** Names the origin of a setting. The `route` attribute must not be mistaken for a route. */
-export function describeSetting(key: string, { source, isOwnLabel }: Setting): string[] {
+export function describeSetting(key: string, { source, isOwnLabel }: LabelSetting): string[] {
   if (key === 'routes') return [`attribute routes from ${source}`];
   if (key !== 'route') return [`${key} from ${source}`];
   return isOwnLabel ? [] : [`attribute route from ${source}; to declare a route, use roster.route or ROSTER_ROUTE`];

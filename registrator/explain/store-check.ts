@@ -5,7 +5,7 @@ import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { findNameConflict, readSharedState } from '../replication/shared-state.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import { withoutImplicitLayout, withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
 import { explainDenial, listKeys } from '../write/permissions/permitted-services.ts';
 import { toBatches } from '../write/plan.ts';
@@ -21,7 +21,7 @@ export interface StoreCheckTarget {
 export async function diagnoseMissingInstances(
   { client, layouts }: StoreCheckTarget,
   { cluster, uid }: { cluster: string; uid: string },
-  instances: readonly Service[],
+  instances: readonly AgentService[],
   options: CallOptions,
 ): Promise<string | undefined> {
   const shared = await readSharedState(client, cluster, options).catch(ignoreDenial);

@@ -7,7 +7,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { listGroups, listServedGroups } from '../../model/holds/groups.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import { ChangeCursor, listKeysToUpdate, TrackedMap } from '../service/tracked-map.ts';
 
 /** How long an instance must stay healthy before readmission, by number of recent failures (starting at one). */
@@ -33,7 +33,7 @@ interface Delay {
 
 interface FlapHistory {
   /** As last reported, without damping. */
-  service: Service;
+  service: AgentService;
   /** When the state of `service` last changed. */
   changedAtMs: number;
   failures: number;
@@ -46,8 +46,8 @@ export class FlapDamper {
   readonly #log: Logger;
   /** Keyed by `<name>/<id>`. */
   readonly #histories = new Map<string, FlapHistory>();
-  readonly #cursor = new ChangeCursor<Service>();
-  readonly #dampedServices = new TrackedMap<Service>();
+  readonly #cursor = new ChangeCursor<AgentService>();
+  readonly #dampedServices = new TrackedMap<AgentService>();
   /** Names of the services being polled. */
   readonly #polledServices = new Set<string>();
   readonly #closeController = new AbortController();
@@ -60,7 +60,7 @@ export class FlapDamper {
   }
 
   /** Returns the services, marking those with delayed readmission as `failing`. The result is updated in place. */
-  apply(services: ReadonlyMap<string, Service>): ReadonlyMap<string, Service> {
+  apply(services: ReadonlyMap<string, AgentService>): ReadonlyMap<string, AgentService> {
     for (const key of listKeysToUpdate(services, this.#histories, this.#cursor.advance(services))) {
       const service = services.get(key);
       if (service === undefined) this.#forget(key);
@@ -84,7 +84,7 @@ export class FlapDamper {
     this.#dampedServices.delete(key);
   }
 
-  #observe(key: string, service: Service): FlapHistory {
+  #observe(key: string, service: AgentService): FlapHistory {
     const history = this.#histories.get(key);
     if (history === undefined || history.service.ip !== service.ip || history.service.port !== service.port) {
       if (history !== undefined) cancelDelay(history);
@@ -152,7 +152,7 @@ function cancelDelay(history: FlapHistory): void {
   history.delay = undefined;
 }
 
-function withDelay(service: Service, { sinceMs, ms }: Delay): Service {
+function withDelay(service: AgentService, { sinceMs, ms }: Delay): AgentService {
   const output = `the instance is flapping; it is readmitted once its checks have passed for ${ms / 1_000} s`;
   return {
     ...service,

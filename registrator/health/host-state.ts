@@ -2,7 +2,7 @@
 
 import type { CheckFailure } from '../../health-checks/check.ts';
 import type { HostCheck, ServiceState } from '../../model/services/instance.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 
 /** The `type` of the check that fails while the whole host is in maintenance mode. */
 export const MAINTENANCE_CHECK_TYPE = 'maintenance';
@@ -13,7 +13,7 @@ export class HostState {
   readonly #state: ServiceState;
   readonly #failures: readonly CheckFailure[];
   /** Memoizes results by source service, so that the same input returns the same object. */
-  readonly #resultCache = new WeakMap<Service, Service>();
+  readonly #resultCache = new WeakMap<AgentService, AgentService>();
 
   constructor(checks: readonly HostCheck[]) {
     const failing = checks.filter(({ status }) => status === 'critical');
@@ -33,7 +33,7 @@ export class HostState {
     return this.#state === 'maintenance';
   }
 
-  apply(service: Service): Service {
+  apply(service: AgentService): AgentService {
     if (this.checks.length === 0) return service;
     const cached = this.#resultCache.get(service);
     if (cached !== undefined) return cached;
@@ -48,7 +48,7 @@ export class HostState {
     return applied;
   }
 
-  #resolveState({ state }: Service): ServiceState {
+  #resolveState({ state }: AgentService): ServiceState {
     if (state === 'draining') return state;
     return state === 'up' || this.#state === 'maintenance' ? this.#state : state;
   }

@@ -7,7 +7,7 @@ import type { Check, CheckState, Health } from '../../health-checks/check.ts';
 import { RunningCheck } from '../../health-checks/running-check.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 
 /** Rate-limits warnings, because a local error affects every probe of every check. */
@@ -24,7 +24,7 @@ export interface CheckStateStore {
 }
 
 interface Group {
-  services: readonly Service[];
+  services: readonly AgentService[];
   complete: boolean;
   readonly checks: Map<string, RunningCheck>;
   /** The same checks, keyed by the ID under which they are saved. */
@@ -32,7 +32,7 @@ interface Group {
   /** The checks of each service, in the order of `services`. */
   checksByService: readonly (readonly RunningCheck[])[];
   /** The services as last reported, with their health applied. */
-  reportedServices: readonly Service[];
+  reportedServices: readonly AgentService[];
 }
 
 /** Receives services from all sources and forwards them with their health applied. */
@@ -51,7 +51,7 @@ export class HealthMonitor {
     memory?.track(() => this.#listStates());
   }
 
-  set(name: string, services: readonly Service[], complete = true): void {
+  set(name: string, services: readonly AgentService[], complete = true): void {
     const group = this.#groups.get(name) ?? createGroup();
     const activeKeys = new Set<string>();
     group.checksBySavedId = new Map();
@@ -81,7 +81,7 @@ export class HealthMonitor {
   }
 
   /** Reruns the selected services' checks. The services do not return to `up` until there is a new result. */
-  recheck(isSelected: (service: Service) => boolean): void {
+  recheck(isSelected: (service: AgentService) => boolean): void {
     for (const [name, group] of this.#groups) {
       const checks = new Set(group.checksByService.filter((_, at) => isSelected(group.services[at]!)).flat());
       for (const check of checks) check.recheck();
@@ -121,7 +121,7 @@ export class HealthMonitor {
       for (const [id, check] of group.checksBySavedId) yield [id, check.save()];
   }
 
-  #start(name: string, service: Service, check: Check, id: string | undefined): RunningCheck {
+  #start(name: string, service: AgentService, check: Check, id: string | undefined): RunningCheck {
     const fields = { name: service.name, id: service.id, check: check.probe.text };
     const saved = id === undefined ? undefined : this.#stateStore?.take(id);
     const onChange = (): void => {
@@ -167,7 +167,7 @@ export class HealthMonitor {
 const describeLocalError = (code: string): string =>
   `the agent is out of ${code.endsWith('FILE') ? 'file descriptors' : 'memory or processes'} (${code})`;
 
-function withHealth(service: Service, checks: readonly RunningCheck[]): Service {
+function withHealth(service: AgentService, checks: readonly RunningCheck[]): AgentService {
   if (checks.length === 0 || service.state !== 'up') return service;
   // While a service is `starting`, the reconciler does not touch the previous process's keys.
   const healths = checks.map(({ health, isUnconfirmed }) => (isUnconfirmed ? 'starting' : health));
@@ -187,12 +187,12 @@ function createGroup(): Group {
   };
 }
 
-function toCheckKey({ name, id }: Service, check: Check): string {
+function toCheckKey({ name, id }: AgentService, check: Check): string {
   return JSON.stringify([name, id, check]);
 }
 
 /** `group` identifies the container or file. The ID is hashed because a check can contain secrets. */
-function computeSavedId(group: string, { ip, port, protocol }: Service, key: string): string {
+function computeSavedId(group: string, { ip, port, protocol }: AgentService, key: string): string {
   return createHash('sha256')
     .update(JSON.stringify([group, ip, port, protocol, key]))
     .digest('hex')

@@ -4,7 +4,7 @@
  * instances than with none.
  */
 import type { Logger } from '../../lib/log/log.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 
 /** The guard's decisions for failing services, keyed by `<name>/<id>`. */
 export type GuardState = Readonly<Record<string, 'held' | 'withdrawn'>>;
@@ -46,9 +46,9 @@ export class WithdrawalGuard {
   /**
    * Returns the services, marking those that must not be withdrawn as `up`. The same input produces the same result.
    */
-  apply(services: ReadonlyMap<string, Service>): Map<string, Service> {
+  apply(services: ReadonlyMap<string, AgentService>): Map<string, AgentService> {
     if (!this.#isRestoredValid()) this.#restoredDecisions.clear();
-    const instances = new Map<string, [string, Service][]>();
+    const instances = new Map<string, [string, AgentService][]>();
     for (const entry of services) {
       const group = instances.get(entry[1].name);
       if (group === undefined) instances.set(entry[1].name, [entry]);
@@ -60,7 +60,7 @@ export class WithdrawalGuard {
     return result;
   }
 
-  #applyTo(group: readonly (readonly [string, Service])[], result: Map<string, Service>): void {
+  #applyTo(group: readonly (readonly [string, AgentService])[], result: Map<string, AgentService>): void {
     for (const [key, { state }] of group) {
       if (this.#restoredDecisions.get(key) === 'withdrawn') this.#withdrawnServices.add(key);
       if (this.#restoredDecisions.delete(key)) this.#onceHealthyServices.add(key);
@@ -84,7 +84,7 @@ export class WithdrawalGuard {
       this.#updateHeld(key, result.get(key)!.held === true, service, failing.length, proven);
   }
 
-  #updateHeld(key: string, held: boolean, service: Service, failing: number, proven: readonly unknown[]): void {
+  #updateHeld(key: string, held: boolean, service: AgentService, failing: number, proven: readonly unknown[]): void {
     if (held === this.#heldServices.has(key)) return;
     this.#onChange();
     const fields = { name: service.name, id: service.id, failing, instances: proven.length };
@@ -103,7 +103,7 @@ export class WithdrawalGuard {
     }
   }
 
-  #pruneRemoved(services: ReadonlyMap<string, Service>): void {
+  #pruneRemoved(services: ReadonlyMap<string, AgentService>): void {
     for (const keys of [this.#onceHealthyServices, this.#withdrawnServices, this.#heldServices]) {
       for (const key of keys) if (!services.has(key)) keys.delete(key);
     }

@@ -1,24 +1,24 @@
 /** Builds the keys for every service in every layout. */
 import type { Logger } from '../../lib/log/log.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { Layout } from './layout.ts';
 import { LayoutError } from './template-layout.ts';
 
-export interface Entry {
+export interface LayoutEntry {
   readonly key: string;
   readonly value: string;
-  readonly service: Service;
+  readonly service: AgentService;
   readonly layout: Layout;
   /** Whether a change to this key is reported as a service change. */
   readonly told: boolean;
 }
 
 /** Called when a layout cannot encode a service. */
-export type EncodeErrorHandler = (service: Service, reason: string) => void;
+export type EncodeErrorHandler = (service: AgentService, reason: string) => void;
 
 /** Returns a callback that logs once per service, until its source reports it again. */
 export function createEncodeErrorLogger(log: Logger): EncodeErrorHandler {
-  const reported = new WeakSet<Service>();
+  const reported = new WeakSet<AgentService>();
   return (service, reason) => {
     if (reported.has(service)) return;
     reported.add(service);
@@ -28,16 +28,19 @@ export function createEncodeErrorLogger(log: Logger): EncodeErrorHandler {
 }
 
 /** Cached by object identity, so that a change to one service does not reserialize all the others. */
-const cache = new WeakMap<Service, { readonly layouts: readonly Layout[]; readonly entries: readonly Entry[] }>();
+const cache = new WeakMap<
+  AgentService,
+  { readonly layouts: readonly Layout[]; readonly entries: readonly LayoutEntry[] }
+>();
 
 export function listEntries(
-  service: Service,
+  service: AgentService,
   layouts: readonly Layout[],
   onFault: EncodeErrorHandler,
-): readonly Entry[] {
+): readonly LayoutEntry[] {
   const cached = cache.get(service);
   if (cached?.layouts === layouts) return cached.entries;
-  const entries: Entry[] = [];
+  const entries: LayoutEntry[] = [];
   let isComplete = true;
   for (const layout of layouts) {
     try {
@@ -58,11 +61,11 @@ export function listEntries(
  * same key, the first one wins.
  */
 export function buildEntries(
-  services: Iterable<Service>,
+  services: Iterable<AgentService>,
   layouts: readonly Layout[],
   onFault: EncodeErrorHandler = () => {},
-): Map<string, Entry> {
-  const entries = new Map<string, Entry>();
+): Map<string, LayoutEntry> {
+  const entries = new Map<string, LayoutEntry>();
   for (const service of services) {
     for (const entry of listEntries(service, layouts, onFault))
       if (!entries.has(entry.key)) entries.set(entry.key, entry);

@@ -1,16 +1,16 @@
 /** Keeps the result of {@link buildEntries} up to date by rebuilding only the entries of changed services. */
-import type { Service, ServiceSet } from '../service/service.ts';
+import type { AgentService, ServiceSet } from '../service/service.ts';
 import { ChangeCursor, listKeysToUpdate, TrackedMap } from '../service/tracked-map.ts';
-import { buildEntries, type EncodeErrorHandler, type Entry, listEntries } from './entries.ts';
+import { buildEntries, type EncodeErrorHandler, type LayoutEntry, listEntries } from './entries.ts';
 import type { Layout } from './layout.ts';
 
 export class EntryIndex {
   readonly #services: ServiceSet;
   readonly #onFault: EncodeErrorHandler;
-  readonly #cursor = new ChangeCursor<Service>();
-  readonly #entries = new TrackedMap<Entry>();
+  readonly #cursor = new ChangeCursor<AgentService>();
+  readonly #entries = new TrackedMap<LayoutEntry>();
   /** Keyed by `<name>/<id>`. */
-  readonly #entriesByService = new Map<string, readonly Entry[]>();
+  readonly #entriesByService = new Map<string, readonly LayoutEntry[]>();
   #layouts: readonly Layout[] | undefined;
 
   constructor(services: ServiceSet, onFault: EncodeErrorHandler) {
@@ -22,7 +22,7 @@ export class EntryIndex {
    * The next call may modify the result. If one of a service's entries changes, all of them do, so the changed keys
    * always cover whole services.
    */
-  update(layouts: readonly Layout[]): ReadonlyMap<string, Entry> {
+  update(layouts: readonly Layout[]): ReadonlyMap<string, LayoutEntry> {
     if (layouts !== this.#layouts) this.#cursor.reset();
     this.#layouts = layouts;
     if (this.#applyChanges(layouts)) return this.#entries;
@@ -37,7 +37,7 @@ export class EntryIndex {
   #applyChanges(layouts: readonly Layout[]): boolean {
     const services = this.#services.liveServices();
     const vacated = new Set<string>();
-    const added: Entry[] = [];
+    const added: LayoutEntry[] = [];
     for (const name of listKeysToUpdate(services, this.#entriesByService, this.#cursor.advance(services))) {
       const [service, previous] = [services.get(name), this.#entriesByService.get(name)];
       const entries = service && listEntries(service, layouts, this.#onFault);

@@ -1,5 +1,5 @@
 import type { InstanceLayout } from '../../model/services/layout.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 
 export interface KeyValuePair {
   readonly key: string;
@@ -16,5 +16,5 @@ export interface Layout {
   /** Set if the layout is written by default rather than selected explicitly. Write permission for it is optional. */
   readonly isImplicit?: true;
   /** Returns undefined if the layout omits the service. Throws a LayoutError if it cannot encode the service. */
-  toKeyValue(service: Service): KeyValuePair | undefined;
+  toKeyValue(service: AgentService): KeyValuePair | undefined;
 }

@@ -12,7 +12,7 @@ import {
   normalizePrefix,
   serializeInstance,
 } from '../../model/services/layout.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { KeyValuePair, Layout } from './layout.ts';
 import { parseTemplateLayout } from './template-layout.ts';
 
@@ -31,8 +31,8 @@ const SKYDNS_TTL_SECONDS = 5;
 const LABEL_CHARS_MAX = 63;
 
 const upOnly =
-  (pair: (service: Service) => KeyValuePair | undefined) =>
-  (service: Service): KeyValuePair | undefined =>
+  (pair: (service: AgentService) => KeyValuePair | undefined) =>
+  (service: AgentService): KeyValuePair | undefined =>
     isUsable(service) ? pair(service) : undefined;
 
 function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
@@ -40,7 +40,7 @@ function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
     place: DEFAULT_PREFIXES[layout],
     create(place) {
       const prefix = normalizePrefix(place);
-      const pair = (service: Service): KeyValuePair | undefined => {
+      const pair = (service: AgentService): KeyValuePair | undefined => {
         const value = serializeInstance(layout, service);
         return value === undefined ? undefined : { key: formatInstanceKey(prefix, service), value };
       };
@@ -128,7 +128,7 @@ export const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone'
 /** Returns the layouts to use when none are configured. */
 export function createDefaultLayouts(): Layout[] {
   const json = parseLayout('json');
-  const pair = (service: Service): KeyValuePair | undefined => {
+  const pair = (service: AgentService): KeyValuePair | undefined => {
     if (!/^(?:docker|swarm):/.test(service.origin)) return json.toKeyValue(service);
     const attrs = Object.entries(service.attrs).filter(([name]) => PUBLIC_CONTAINER_ATTRIBUTES.has(name));
     return json.toKeyValue({ ...service, attrs: Object.fromEntries(attrs) });
@@ -149,7 +149,7 @@ export function dnsLabel(text: string): string {
  * Traefik reads servers as an indexed list, so agents would have to coordinate their indexes. It tolerates gaps, so the
  * index is derived from the ID instead.
  */
-function computeServerIndex({ id }: Service): string {
+function computeServerIndex({ id }: AgentService): string {
   return String(Number.parseInt(hash(id).slice(0, 12), 16));
 }
 

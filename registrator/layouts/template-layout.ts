@@ -3,7 +3,7 @@ import { compileDataTemplate } from '../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { Layout } from './layout.ts';
 
 const EXAMPLE = '"template:/hosts/{{.name}}/{{.id}}={{.ip}}"';
@@ -17,7 +17,7 @@ export class LayoutError extends Error {
  * Parses `KEY=VALUE`. `fields` returns the service data that is available to the templates.
  * @throws Error if either template is invalid
  */
-export function parseTemplateLayout(text: string, fields: (service: Service) => object): Layout {
+export function parseTemplateLayout(text: string, fields: (service: AgentService) => object): Layout {
   // An equals sign inside braces is part of a template action.
   const [, keyText = '', valueText = ''] = /^((?:\{\{(?:(?!\}\}).)*\}\}|[^={]|\{(?!\{))+)=(.+)$/s.exec(text) ?? [];
   if (keyText === '') throw new Error(`Expected a key template and a value template, such as ${EXAMPLE}.`);

@@ -2,7 +2,7 @@
 import type { Logger } from '../../lib/log/log.ts';
 import { describeInvalidRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';
 import { sanitizeText } from './sanitize-text.ts';
-import type { Service } from './service.ts';
+import type { AgentService } from './service.ts';
 
 /** Maximum number of warnings tracked for deduplication. */
 const WARNINGS_MAX = 10_000;
@@ -10,7 +10,7 @@ const WARNINGS_MAX = 10_000;
 const QUOTED_CHARS_MAX = 100;
 
 /** Returns one line per invalid route. The lines are safe to print in a terminal. */
-export function describeInvalidRoutes(routes: Service['routes']): string[] {
+export function describeInvalidRoutes(routes: AgentService['routes']): string[] {
   return parseDeclaredRoutes(routes).invalid.map((invalid) => {
     const { text } = invalid;
     const excerpt = text.length > QUOTED_CHARS_MAX ? `${text.slice(0, QUOTED_CHARS_MAX)}...` : text;
@@ -29,7 +29,7 @@ export class InvalidRouteLogger {
     this.#log = log;
   }
 
-  check(services: readonly Service[]): void {
+  check(services: readonly AgentService[]): void {
     for (const { name, origin, routes } of services) {
       if (routes === undefined || this.#checkedLists.has(routes)) continue;
       this.#checkedLists.add(routes);

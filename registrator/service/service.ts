@@ -4,7 +4,7 @@ import type { Check, CheckFailure } from '../../health-checks/check.ts';
 import type { InstanceDefinition } from '../../model/services/instance.ts';
 
 /** Attribute names are lowercase. */
-export interface Service extends InstanceDefinition {
+export interface AgentService extends InstanceDefinition {
   /** The service is `up` only while all of these pass. */
   readonly checks?: readonly Check[];
   /** One entry per failing check. */
@@ -25,15 +25,15 @@ export interface Service extends InstanceDefinition {
 /** Two views of the same services, both keyed by `<name>/<id>`. */
 export interface ServiceSet {
   /** Returns a snapshot in the order in which the sources reported the services. Takes linear time after a change. */
-  services(): ReadonlyMap<string, Service>;
+  services(): ReadonlyMap<string, AgentService>;
   /** Returns a map in no particular order, which later calls may update in place. A `ChangeCursor` can follow it. */
-  liveServices(): ReadonlyMap<string, Service>;
+  liveServices(): ReadonlyMap<string, AgentService>;
 }
 
 /** A change to one service that the store has acknowledged. */
 export interface ServiceChange {
   readonly kind: 'up' | 'moved' | 'down';
-  readonly service: Service;
+  readonly service: AgentService;
   readonly key: string;
   /** The key's value, such as `ip:port`. For `down`, its last value. */
   readonly value: string;
@@ -63,7 +63,7 @@ export function parseImageName(image: string, imageId = ''): string {
 const fullNames = new WeakMap<object, string>();
 
 /** Returns `<name>/<id>`, which identifies a service. */
-export function fullName(service: Pick<Service, 'name' | 'id'>): string {
+export function fullName(service: Pick<AgentService, 'name' | 'id'>): string {
   const cached = fullNames.get(service);
   if (cached !== undefined) return cached;
   const name = `${service.name}/${service.id}`;

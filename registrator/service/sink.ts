@@ -1,5 +1,5 @@
 import type { HostCheck } from '../../model/services/instance.ts';
-import type { Service } from './service.ts';
+import type { AgentService } from './service.ts';
 
 /** Receives the services that a source discovers. */
 export interface Sink {
@@ -7,7 +7,7 @@ export interface Sink {
    * Replaces all services in the group; an empty list removes the group. `group` is unique across sources. `complete:
    * false` means that part of the group could not be read, so keys left by a previous run are kept until it can be.
    */
-  set(group: string, services: readonly Service[], complete?: boolean): void;
+  set(group: string, services: readonly AgentService[], complete?: boolean): void;
   /** Replaces the host-level checks, which apply to services from all sources. */
   setHostChecks(checks: readonly HostCheck[]): void;
   /** Called once, after the source has reported everything that existed at startup. */

@@ -4,7 +4,7 @@
 export const TRACKED_CHANGES_MAX = 4_096;
 
 /** Maps each changed key to its previous value, which is undefined for a new key. */
-export type Changes<Value> = ReadonlyMap<string, Value | undefined>;
+export type PreviousValues<Value> = ReadonlyMap<string, Value | undefined>;
 
 /** Values are compared by identity, and must not be modified. */
 export class TrackedMap<Value extends object> extends Map<string, Value> {
@@ -37,7 +37,7 @@ export class TrackedMap<Value extends object> extends Map<string, Value> {
   }
 
   /** Returns undefined if the log no longer reaches back to `version`. */
-  listChangesSince(version: number): Changes<Value> | undefined {
+  listChangesSince(version: number): PreviousValues<Value> | undefined {
     const start = this.#log.length - (this.#version - version);
     if (start < 0) return undefined;
     const changes = new Map<string, Value | undefined>();
@@ -66,7 +66,7 @@ export class ChangeCursor<Value extends object> {
    * Returns the changes since the previous call. Returns undefined if any key may have changed, which is always the
    * case for an ordinary map.
    */
-  advance(map: ReadonlyMap<string, Value>): Changes<Value> | undefined {
+  advance(map: ReadonlyMap<string, Value>): PreviousValues<Value> | undefined {
     const changes = map === this.#map ? this.#map.listChangesSince(this.#version) : undefined;
     this.#map = map instanceof TrackedMap ? map : undefined;
     this.#version = this.#map?.version ?? 0;
@@ -81,7 +81,7 @@ export class ChangeCursor<Value extends object> {
 /** Returns the part of `map` that has changed, or all of it if the changes are unknown. */
 export function pickChanged<Value>(
   map: ReadonlyMap<string, Value>,
-  changes: Changes<unknown> | undefined,
+  changes: PreviousValues<unknown> | undefined,
 ): ReadonlyMap<string, Value> {
   if (changes === undefined) return map;
   const picked = new Map<string, Value>();
@@ -96,7 +96,7 @@ export function pickChanged<Value>(
 export function listKeysToUpdate(
   source: ReadonlyMap<string, unknown>,
   derived: ReadonlyMap<string, unknown>,
-  changes: Changes<unknown> | undefined,
+  changes: PreviousValues<unknown> | undefined,
 ): Iterable<string> {
   return changes?.keys() ?? [...source.keys(), ...[...derived.keys()].filter((key) => !source.has(key))];
 }

@@ -1,15 +1,15 @@
 /** Reports services that went up, moved or went down, after the store has acknowledged the change. */
 import type { Logger } from '../../lib/log/log.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
-import type { Entry } from '../layouts/entries.ts';
-import type { Service, ServiceChange } from '../service/service.ts';
-import { type Changes, pickChanged } from '../service/tracked-map.ts';
+import type { LayoutEntry } from '../layouts/entries.ts';
+import type { AgentService, ServiceChange } from '../service/service.ts';
+import { type PreviousValues, pickChanged } from '../service/tracked-map.ts';
 import type { StoredPair } from './plan.ts';
 
 export class ChangeAnnouncer {
   readonly #log: Logger;
   readonly #onChange: ((change: ServiceChange) => void) | undefined;
-  readonly #announcedEntries = new Map<string, { service: Service; value: string }>();
+  readonly #announcedEntries = new Map<string, { service: AgentService; value: string }>();
 
   constructor(log: Logger, onChange: ((change: ServiceChange) => void) | undefined) {
     this.#log = log;
@@ -18,9 +18,9 @@ export class ChangeAnnouncer {
 
   /** Reports the differences between the keys known to be in the store and the keys announced so far. */
   compare(
-    entries: ReadonlyMap<string, Entry>,
+    entries: ReadonlyMap<string, LayoutEntry>,
     stored: ReadonlyMap<string, StoredPair>,
-    changes?: Changes<Entry>,
+    changes?: PreviousValues<LayoutEntry>,
   ): void {
     for (const [key, { service, value }] of pickChanged(this.#announcedEntries, changes)) {
       if (entries.has(key) || stored.has(key)) continue;
@@ -47,7 +47,7 @@ export class ChangeAnnouncer {
 }
 
 /** The message includes the state because the `json` layout also stores services that are not up. */
-function describeChange(service: Service, before: Service | undefined): string {
+function describeChange(service: AgentService, before: AgentService | undefined): string {
   const { state } = service;
   if (state !== before?.state) return state === 'maintenance' ? 'service in maintenance' : `service ${state}`;
   return formatEndpoint(service) === formatEndpoint(before) ? 'service changed' : 'service moved';

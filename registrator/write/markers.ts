@@ -12,13 +12,13 @@ import { isPermanent } from '../../core/errors.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
-import type { Entry } from '../layouts/entries.ts';
-import { fullName, type Service } from '../service/service.ts';
-import { type Changes, pickChanged } from '../service/tracked-map.ts';
+import type { LayoutEntry } from '../layouts/entries.ts';
+import { type AgentService, fullName } from '../service/service.ts';
+import { type PreviousValues, pickChanged } from '../service/tracked-map.ts';
 import type { StoredPair } from './plan.ts';
 import { describeStoreError } from './store-errors.ts';
 
-type DesiredEntries = ReadonlyMap<string, Entry>;
+type DesiredEntries = ReadonlyMap<string, LayoutEntry>;
 type StoredEntries = ReadonlyMap<string, StoredPair>;
 
 export interface MarkerOptions {
@@ -44,10 +44,10 @@ export interface MarkerEvents {
 interface Pass {
   readonly isComplete: boolean;
   /** The only keys that have changed since the previous pass, which succeeded. */
-  readonly changes?: Changes<Entry> | undefined;
+  readonly changes?: PreviousValues<LayoutEntry> | undefined;
 }
 
-const needsMarker = ({ service, layout }: Entry, pair: StoredPair | undefined): boolean =>
+const needsMarker = ({ service, layout }: LayoutEntry, pair: StoredPair | undefined): boolean =>
   layout.kind !== undefined && isUsable(service) && !pair?.yielded;
 
 /** Methods reject if the store is unreachable, so that the reconciler retries them in order. */
@@ -101,7 +101,7 @@ export class Markers {
     const changes = this.#progress === 'published' && !this.#isOverdue ? passChanges : undefined;
     this.#progress = 'started';
     const usable = new Set<string>();
-    let last: Service | undefined;
+    let last: AgentService | undefined;
     for (const entry of pickChanged(desired, changes).values()) {
       // This loop delays every removal, so skip the remaining layouts of an instance that is already counted.
       if (entry.service === last || !needsMarker(entry, stored.get(entry.key))) continue;
@@ -197,7 +197,7 @@ export class Markers {
 }
 
 /** Lists the instances that have or had one of the changed keys. */
-function listChangedNames(desired: DesiredEntries, changes: Changes<Entry>): Set<string> {
+function listChangedNames(desired: DesiredEntries, changes: PreviousValues<LayoutEntry>): Set<string> {
   const entries = [...changes.values(), ...pickChanged(desired, changes).values()];
   return new Set(entries.flatMap((entry) => (entry === undefined ? [] : fullName(entry.service))));
 }

@@ -5,7 +5,7 @@
 import type { CallOptions } from '../../client/kv/api.ts';
 import type { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import type { Entry } from '../layouts/entries.ts';
+import type { LayoutEntry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { Leases } from './leases.ts';
 import type { Markers } from './markers.ts';
@@ -18,7 +18,7 @@ import type { StoredKeys } from './stored-keys.ts';
 export interface PermissionDeps {
   readonly registry: Registry;
   readonly log: Logger;
-  readonly desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
+  readonly desired: (layouts: readonly Layout[]) => ReadonlyMap<string, LayoutEntry>;
   readonly isUserVerified: boolean;
   readonly stored: StoredKeys;
   readonly leases: Leases;
@@ -37,7 +37,7 @@ export class PermissionFilter {
     this.#deps = deps;
   }
 
-  listEntries(): ReadonlyMap<string, Entry> {
+  listEntries(): ReadonlyMap<string, LayoutEntry> {
     return this.services.filter(this.#deps.desired(this.layouts.current));
   }
 

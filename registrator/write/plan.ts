@@ -1,5 +1,5 @@
 /** Diffs the desired keys against the stored keys and plans the writes that reconcile them. */
-import { BATCH_KEYS_MAX, type Write } from './registries/registry.ts';
+import { BATCH_KEYS_MAX, type RegistryWrite } from './registries/registry.ts';
 
 /** The lease state needed for planning. */
 export interface LeaseLookup {
@@ -19,8 +19,8 @@ export interface StoredPair {
 
 /** A write whose key may still need a live lease. */
 export type PlannedWrite =
-  | Exclude<Write, { kind: 'put' }>
-  | (Omit<Extract<Write, { kind: 'put' }>, 'lease'> & { readonly lease: bigint | undefined });
+  | Exclude<RegistryWrite, { kind: 'put' }>
+  | (Omit<Extract<RegistryWrite, { kind: 'put' }>, 'lease'> & { readonly lease: bigint | undefined });
 
 /**
  * Returns the writes that turn `stored` into `desired`, with every key on a live lease; empty if nothing differs.

@@ -13,7 +13,7 @@ import { parseInstanceRecord } from '../../model/services/layout.ts';
 import type { Layout } from '../layouts/layout.ts';
 import { isGeneratedByHost } from '../service/service.ts';
 import { type LeaseLookup, type StoredPair, toBatches } from './plan.ts';
-import { listLeasedKeys, type Registry, type StoredKey, type Write } from './registries/registry.ts';
+import { listLeasedKeys, type Registry, type RegistryWrite, type StoredKey } from './registries/registry.ts';
 
 /**
  * Unleased keys can be found only by scanning. The scan stops at this many keys unless there is reason to expect
@@ -68,7 +68,7 @@ export class PreviousRun {
     layouts: readonly Layout[],
     desired: ReadonlyMap<string, unknown>,
     options: CallOptions,
-  ): Promise<Write[]> {
+  ): Promise<RegistryWrite[]> {
     const roots = [FAILURES_PREFIX, ...layouts.map(({ root }) => root)];
     const isLeftover = (key: string): boolean => !desired.has(key) && roots.some((root) => key.startsWith(root));
     const isCurrent = (lease: bigint): boolean => this.#ownLeases.isOwn(lease) && this.#ownLeases.isLive(lease);

@@ -10,10 +10,10 @@ import { Backoff, sleep } from '../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
-import type { Entry } from '../layouts/entries.ts';
+import type { LayoutEntry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { ServiceChange } from '../service/service.ts';
-import { ChangeCursor, type Changes, pickChanged } from '../service/tracked-map.ts';
+import { ChangeCursor, type PreviousValues, pickChanged } from '../service/tracked-map.ts';
 import { ChangeAnnouncer } from './announcer.ts';
 import { KeyWatches } from './key-watches.ts';
 import { Leases } from './leases.ts';
@@ -61,7 +61,7 @@ export interface ReconcilerDeps {
    * Returns the keys that the store should hold. Called before every comparison. If the result is a `TrackedMap`, only
    * this call may modify it, and it must change all of a service's keys together.
    */
-  desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
+  desired: (layouts: readonly Layout[]) => ReadonlyMap<string, LayoutEntry>;
   remoteInput?: () => RemoteInput | undefined;
   /** Whether all of this host's services are known, so that obsolete keys from a previous run can be removed. */
   isComplete: () => boolean;
@@ -119,7 +119,7 @@ export class Reconciler implements Writer {
    * A successful pass leaves nothing to write, so the next pass compares only the desired keys that have changed. Any
    * event that could break that rule resets the cursor: a verification, a failed pass, or incomplete sources.
    */
-  readonly #cursor = new ChangeCursor<Entry>();
+  readonly #cursor = new ChangeCursor<LayoutEntry>();
   /**
    * When to list the keys again, as a `Date.now()` timestamp. By then, a write with an unknown outcome has either been
    * applied or never will be.
@@ -365,7 +365,7 @@ export class Reconciler implements Writer {
    * Reads both values together: a source that finishes reporting mid-pass must not make an earlier, partial state look
    * complete.
    */
-  async #readDesired(): Promise<{ isComplete: boolean; desired: ReadonlyMap<string, Entry> }> {
+  async #readDesired(): Promise<{ isComplete: boolean; desired: ReadonlyMap<string, LayoutEntry> }> {
     const input = this.#deps.remoteInput?.();
     while (input?.isComplete() === false) await input.refresh(this.#callOptions());
     const desired = this.#permissions.listEntries();
@@ -383,7 +383,11 @@ export class Reconciler implements Writer {
     }
   }
 
-  async #write(desired: ReadonlyMap<string, Entry>, isComplete: boolean, changes?: Changes<Entry>): Promise<void> {
+  async #write(
+    desired: ReadonlyMap<string, LayoutEntry>,
+    isComplete: boolean,
+    changes?: PreviousValues<LayoutEntry>,
+  ): Promise<void> {
     try {
       let writes = this.#plan(desired, isComplete, changes);
       for (let attempts = 1; !(await this.#transactions.write(writes)); attempts++) {
@@ -399,7 +403,7 @@ export class Reconciler implements Writer {
   }
 
   /** A full store rejects any transaction that contains a put, but unhealthy instances must still be removed. */
-  async #removeUnusableInstances(desired: ReadonlyMap<string, Entry>): Promise<void> {
+  async #removeUnusableInstances(desired: ReadonlyMap<string, LayoutEntry>): Promise<void> {
     await this.#verify(desired, this.#callOptions());
     const kept = [...desired].filter(([key, { service, value }]) => {
       return isUsable(service) || this.#storedKeys.pairs.get(key)?.value === value;
@@ -408,7 +412,11 @@ export class Reconciler implements Writer {
     await this.#transactions.write(writes.filter(({ kind }) => kind === 'delete'));
   }
 
-  #plan(desired: ReadonlyMap<string, Entry>, isComplete: boolean, changes?: Changes<Entry>): PlannedWrite[] {
+  #plan(
+    desired: ReadonlyMap<string, LayoutEntry>,
+    isComplete: boolean,
+    changes?: PreviousValues<LayoutEntry>,
+  ): PlannedWrite[] {
     const { pairs } = this.#storedKeys;
     if (this.#states.has('unswept')) this.#previousRun.recordLeases(pairs);
     return planWrites(pickChanged(desired, changes), pickChanged(pairs, changes), this.#leases).filter((write) => {
@@ -420,7 +428,7 @@ export class Reconciler implements Writer {
     });
   }
 
-  async #read(desired: ReadonlyMap<string, Entry>): Promise<void> {
+  async #read(desired: ReadonlyMap<string, LayoutEntry>): Promise<void> {
     const relist = this.#relistAtMs !== undefined && Date.now() >= this.#relistAtMs;
     // Cleared before the read, so that a verification requested during the read triggers another.
     const verify = this.#states.delete('unverified');
@@ -433,7 +441,7 @@ export class Reconciler implements Writer {
   }
 
   async #compare(
-    desired: ReadonlyMap<string, Entry>,
+    desired: ReadonlyMap<string, LayoutEntry>,
     { verify, relist }: { verify: boolean; relist: boolean },
     options: CallOptions,
   ): Promise<void> {
@@ -458,12 +466,12 @@ export class Reconciler implements Writer {
     if (verify) this.#lastVerifiedMs = performance.now();
   }
 
-  #verify(desired: ReadonlyMap<string, Entry>, options: CallOptions, others?: readonly string[]): Promise<void> {
+  #verify(desired: ReadonlyMap<string, LayoutEntry>, options: CallOptions, others?: readonly string[]): Promise<void> {
     this.#cursor.reset();
     return this.#storedKeys.verify(desired, options, others);
   }
 
-  async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
+  async #sweep(desired: ReadonlyMap<string, LayoutEntry>): Promise<void> {
     const writes = await this.#previousRun.planSweep(this.#permissions.layouts.current, desired, this.#callOptions());
     // Keep the failure records of current instances.
     const continued = new Set(this.#deps.records?.listRestorableKeys());

@@ -5,7 +5,7 @@
 import type { CallOptions } from '../../client/kv/api.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import type { Service } from '../service/service.ts';
+import type { AgentService } from '../service/service.ts';
 import type { Registry } from './registries/registry.ts';
 
 /** Maximum number of leases to monitor. One is enough to detect another agent. */
@@ -47,7 +47,7 @@ export class AgentConflictDetector {
   }
 
   /** Records that `key` was taken over from the lease of an unknown agent. */
-  add(lease: bigint, key: string, service: Service | undefined): void {
+  add(lease: bigint, key: string, service: AgentService | undefined): void {
     if (this.#leases.size < CONFLICTING_LEASES_MAX && !this.#leases.has(lease))
       this.#leases.set(lease, { key, services: new Set(), expiresAtMs: 0, isAlive: false });
     if (service?.id.startsWith(`${this.#hostname}:`)) this.#leases.get(lease)?.services.add(service.name);

@@ -4,9 +4,9 @@ import type { CallOptions } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseInstanceRecord } from '../../model/services/layout.ts';
-import { type Changes, pickChanged } from '../service/tracked-map.ts';
+import { type PreviousValues, pickChanged } from '../service/tracked-map.ts';
 import { type LeaseLookup, type StoredPair, toBatches } from './plan.ts';
-import type { Registry, StoredKey, Write } from './registries/registry.ts';
+import type { Registry, RegistryWrite, StoredKey } from './registries/registry.ts';
 
 interface DesiredKeys {
   has(key: string): boolean;
@@ -50,7 +50,7 @@ export class StoredKeys {
   }
 
   /** Records writes that the store has acknowledged. */
-  recordWritten(writes: readonly Write[]): void {
+  recordWritten(writes: readonly RegistryWrite[]): void {
     for (const write of writes) {
       if (write.kind !== 'put') this.#delete(write.key);
       else this.#set(write.key, { value: write.value, lease: write.lease, yielded: false });
@@ -58,7 +58,7 @@ export class StoredKeys {
   }
 
   /** Records writes whose outcome is unknown. */
-  recordUncertain(writes: readonly Write[]): void {
+  recordUncertain(writes: readonly RegistryWrite[]): void {
     for (const write of writes) {
       if (write.kind === 'put') this.assume(write.key, write.lease);
     }
@@ -70,7 +70,7 @@ export class StoredKeys {
   }
 
   /** Drops other agents' keys that this agent no longer needs. */
-  forgetForeignKeys(desired: DesiredKeys, changes?: Changes<unknown>): void {
+  forgetForeignKeys(desired: DesiredKeys, changes?: PreviousValues<unknown>): void {
     for (const [key, { lease }] of pickChanged(this.#pairs, changes)) {
       if (!desired.has(key) && !this.#leases.isOwn(lease)) this.#delete(key);
     }

@@ -5,7 +5,7 @@ import { isDenial } from '../../client/kv/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Leases } from './leases.ts';
 import type { PlannedWrite } from './plan.ts';
-import { BATCH_KEYS_MAX, type Registry, type Write } from './registries/registry.ts';
+import { BATCH_KEYS_MAX, type Registry, type RegistryWrite } from './registries/registry.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
 export interface TransactionDeps {
@@ -19,7 +19,7 @@ export interface TransactionDeps {
   readonly onUncertain?: () => void;
 }
 
-const estimateSize = (write: Write): number =>
+const estimateSize = (write: RegistryWrite): number =>
   write.key.length + (write.kind === 'put' ? Buffer.byteLength(write.value) : 0);
 
 export class TransactionWriter {
@@ -41,7 +41,7 @@ export class TransactionWriter {
    */
   async write(writes: readonly PlannedWrite[]): Promise<boolean> {
     const { leases, signal } = this.#deps;
-    const groups = new Map<bigint | undefined, Write[]>();
+    const groups = new Map<bigint | undefined, RegistryWrite[]>();
     for (const write of writes) {
       // Removals need no lease and go into the first transaction.
       const lease = write.kind === 'put' ? (write.lease ?? (await leases.allocate(signal))) : undefined;
@@ -60,7 +60,7 @@ export class TransactionWriter {
     return true;
   }
 
-  async #commit(batch: readonly Write[], lease: bigint | undefined): Promise<boolean> {
+  async #commit(batch: readonly RegistryWrite[], lease: bigint | undefined): Promise<boolean> {
     const { registry, leases, stored, signal, callTimeoutMs: timeoutMs, onUncertain } = this.#deps;
     try {
       this.#count++;

@@ -4,7 +4,7 @@
  * directory.
  */
 
-export interface TcpAddress {
+interface TcpAddress {
   readonly host: string;
   readonly port: number;
 }
@@ -13,7 +13,7 @@ export interface UnixAddress {
   readonly path: string;
 }
 
-export type SocketAddress = TcpAddress | UnixAddress;
+type SocketAddress = TcpAddress | UnixAddress;
 
 export function isUnixUrl(url: string): boolean {
   return /^unixs?:/.test(url);

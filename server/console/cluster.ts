@@ -8,7 +8,7 @@ import { computeStoreSize } from '../api/rpc/store-size.ts';
 import { ROSTER_COMMIT, ROSTER_VERSION } from '../config/version.ts';
 import type { MemberStatus } from '../member/peer/peer-app.ts';
 import { Presence } from './presence.ts';
-import type { Traffic } from './traffic.ts';
+import type { TrafficSampler } from './traffic.ts';
 
 /** Timeout for another member's status response. */
 const TIMEOUT_MS = 1500;
@@ -26,9 +26,9 @@ export interface EnrollmentStatus {
   readonly unchecked: readonly string[];
 }
 
-export interface ClusterOptions {
+interface ClusterOptions {
   readonly context: RpcContext;
-  readonly traffic: Traffic;
+  readonly traffic: TrafficSampler;
   /** Whether a member is currently reachable. */
   readonly isReachable: (id: bigint) => boolean;
   /** Requests another member's status through its peer URLs. */
@@ -36,7 +36,7 @@ export interface ClusterOptions {
 }
 
 /** Builds the status that this member reports to its peers. */
-export function buildLocalStatus(context: RpcContext, traffic: Traffic): MemberStatus {
+export function buildLocalStatus(context: RpcContext, traffic: TrafficSampler): MemberStatus {
   const recent = traffic.samples.slice(-DISK_SAMPLES).flatMap(({ disk }) => disk ?? []);
   return {
     appliedIndex: context.node.status().appliedIndex,

@@ -26,6 +26,7 @@ import { Logins } from './logins.ts';
 import { renderError } from './render-error.ts';
 import {
   buildCookieName,
+  type CookieSession,
   deriveRequestToken,
   describePermissions,
   hasFullAccess,
@@ -33,7 +34,6 @@ import {
   REQUEST_TOKEN_HEADER,
   readClusterName,
   readSession,
-  type Session,
   startSession,
 } from './session.ts';
 import { StoreApi, type StoreApiOptions } from './store-api.ts';
@@ -203,7 +203,7 @@ class Console {
     return c.json({ ...(await cluster.read()), enrollment: isRoot ? await cluster.readEnrollment() : null });
   }
 
-  #hasRequestToken(c: Context, session: Session | undefined): session is Session {
+  #hasRequestToken(c: Context, session: CookieSession | undefined): session is CookieSession {
     return session !== undefined && isRequestToken(session, c.req.header(REQUEST_TOKEN_HEADER));
   }
 

@@ -13,15 +13,15 @@ export type ConsoleMode = 'read-only' | 'on';
 export type ReadOnlyReason = 'flag' | 'remote';
 
 /** Connection details that a listener adds to a request's environment. */
-export interface Connection extends HttpEnvironment {
+export interface ConnectionEnvironment extends HttpEnvironment {
   readonly incoming?: HttpEnvironment['incoming'] & { readonly url?: string };
   /** Set instead of `incoming` for HTTP/2 streams. */
   readonly target?: string;
   readonly webSocket?: true;
 }
 
-export function readConnection(c: Context): Connection {
-  return (c.env ?? {}) as Connection;
+export function readConnection(c: Context): ConnectionEnvironment {
+  return (c.env ?? {}) as ConnectionEnvironment;
 }
 
 /** Headers added by proxies. A proxy on the same host makes every client appear local. */

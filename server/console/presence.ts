@@ -16,7 +16,7 @@ export interface PresenceOptions {
   readonly stopping?: AbortSignal | undefined;
 }
 
-export interface Quorum {
+interface Quorum {
   /** Whether this member can accept writes. */
   readonly accepts: boolean;
   /** Number of voters, how many are reachable, and how many are needed for quorum. */

@@ -14,13 +14,13 @@ import { isSecure } from '../api/http/access-control.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { readConnection } from './guards.ts';
 
-export interface Login {
+interface Login {
   readonly user: string;
   /** The auth token issued by the store. */
   readonly token: string;
 }
 
-export interface Session {
+export interface CookieSession {
   /** The cookie value. Every visitor has one, even before logging in. */
   readonly cookie: string;
   readonly login: Login | undefined;
@@ -35,7 +35,7 @@ export function buildCookieName(clusterId: bigint): string {
   return `roster-${clusterId.toString(16)}`;
 }
 
-export function readSession(c: Context, name: string): Session | undefined {
+export function readSession(c: Context, name: string): CookieSession | undefined {
   const cookie = getCookie(c, name);
   if (cookie === undefined || cookie === '') return undefined;
   const [, user, token] = cookie.split('~');
@@ -44,7 +44,7 @@ export function readSession(c: Context, name: string): Session | undefined {
 }
 
 /** Starts a session and sets its cookie. Without a login, the cookie only binds the request token to this browser. */
-export function startSession(c: Context, name: string, login?: Login): Session {
+export function startSession(c: Context, name: string, login?: Login): CookieSession {
   const random = randomBytes(RANDOM_BYTES).toString('base64url');
   const identity = login === undefined ? '' : `~${Buffer.from(login.user).toString('base64url')}~${login.token}`;
   const cookie = random + identity;
@@ -54,11 +54,11 @@ export function startSession(c: Context, name: string, login?: Login): Session {
   return { cookie, login };
 }
 
-export function deriveRequestToken({ cookie }: Session): string {
+export function deriveRequestToken({ cookie }: CookieSession): string {
   return createHash('sha256').update(`roster console ${cookie}`).digest('base64url');
 }
 
-export function isRequestToken(session: Session, sent: string | undefined): boolean {
+export function isRequestToken(session: CookieSession, sent: string | undefined): boolean {
   const [expected, given] = [Buffer.from(deriveRequestToken(session)), Buffer.from(sent ?? '')];
   return expected.length === given.length && timingSafeEqual(expected, given);
 }

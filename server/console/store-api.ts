@@ -16,7 +16,7 @@ import { readKeyPath } from '../api/kv/target.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import type { ClusterState } from './cluster.ts';
 import { mountCredentials } from './credentials.ts';
-import type { Connection } from './guards.ts';
+import type { ConnectionEnvironment } from './guards.ts';
 import { mountLive } from './live.ts';
 import { formatBearer, type Logins } from './logins.ts';
 import { mountSearch } from './search.ts';
@@ -98,7 +98,7 @@ export class StoreApi {
     request: Request,
     target: string,
     token: string | undefined,
-    connection: Connection,
+    connection: ConnectionEnvironment,
   ): Promise<Response> {
     if (!rpcs.userChangePassword.http.includes(target)) return this.#send(request, target, token, connection);
     const copy = request.clone();
@@ -111,7 +111,12 @@ export class StoreApi {
     return Response.json({ error: message, code: GrpcStatus.FAILED_PRECONDITION, message }, { status: 400 });
   }
 
-  async #send(request: Request, target: string, token: string | undefined, connection: Connection): Promise<Response> {
+  async #send(
+    request: Request,
+    target: string,
+    token: string | undefined,
+    connection: ConnectionEnvironment,
+  ): Promise<Response> {
     const headers = new Headers();
     for (const name of FORWARDED_HEADERS) {
       const value = request.headers.get(name);
@@ -135,7 +140,7 @@ export class StoreApi {
     path: string,
     request: object,
     token: string | undefined,
-    connection: Connection,
+    connection: ConnectionEnvironment,
   ): Promise<Body | RosterError> {
     const body = JSON.stringify(request);
     const response = await this.forward(

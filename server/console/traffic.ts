@@ -9,7 +9,7 @@ export const SAMPLES_MAX = 180;
 const READ_RPC_PATHS = [rpcs.range, rpcs.rangeStream].map(({ path }) => path);
 const WRITE_RPC_PATHS = [rpcs.put, rpcs.deleteRange, rpcs.txn].map(({ path }) => path);
 
-export interface Sample {
+interface Sample {
   /** Requests per second. */
   readonly reads: number;
   readonly writes: number;
@@ -20,7 +20,7 @@ export interface Sample {
   readonly disk: number | null;
 }
 
-export class Traffic {
+export class TrafficSampler {
   readonly #calls: RpcCounts;
   readonly #diskLatency: DurationHistogram;
   readonly #samples: Sample[] = [];

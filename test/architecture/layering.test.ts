@@ -189,17 +189,31 @@ describe('layering', () => {
     // These use the words in another sense.
     expect(declared.filter((name) => /service|route|token|secret|consul/i.test(name))).toEqual([
       'lib/docker SwarmService',
-      'lib/formats Token',
+      'lib/formats HclToken',
       'lib/formats/schema SecretMatcher',
       'lib/go-template TokenKind',
-      'lib/go-template Token',
+      'lib/go-template LexerToken',
       'lib/grpc/http2 TokenBucket',
       'lib/http createRouter',
-      'lib/process Route',
       'lib/process routeSignal',
     ]);
     const isDomainCode = (file: string) => !/^(?:lib|core)\//.test(file);
     expect(listReachable(libraryFiles).filter(isDomainCode)).toEqual([]);
+  });
+
+  it('no two exported types share a name, apart from those that both clients have released', () => {
+    const places = new Map<string, string[]>();
+    for (const file of files) {
+      for (const [, name] of readCode(file).matchAll(/^export (?:abstract )?(?:interface|type|class) (\w+)/gm)) {
+        places.set(name!, [...(places.get(name!) ?? []), file]);
+      }
+    }
+    const browserReference = readFileSync(join(root, 'docs/reference/browser-client.md'), 'utf8');
+    const isReleased = (name: string, file: string) =>
+      isWithin(file, 'client/browser') && browserReference.includes(`\n### \`${name}\`\n`);
+    const shared = [...places].filter(([name, found]) => found.filter((file) => !isReleased(name, file)).length > 1);
+    expect(places.size).toBeGreaterThan(1000);
+    expect(shared).toEqual([]);
   });
 
   it.each(Object.entries(LAYERS))('no layer in %s/ imports a higher layer', (top, layers) => {

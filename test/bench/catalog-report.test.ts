@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { formatCostTable, type Row, renderCostPlots } from '../../bench/catalog/report.ts';
+import { type CatalogReportRow, formatCostTable, renderCostPlots } from '../../bench/catalog/report.ts';
 
-const buildRow = (shape: string, size: number, ...cpuMs: number[]): Row => ({
+const buildRow = (shape: string, size: number, ...cpuMs: number[]): CatalogReportRow => ({
   shape,
   size,
   kind: 'renderer',

@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import { countOutcomes, type Result } from '../../bench/outages/measure.ts';
+import { countOutcomes, type OutageResult } from '../../bench/outages/measure.ts';
 import { describeOverload } from '../../bench/outages/overload.ts';
 import { formatReport } from '../../bench/outages/report.ts';
 
-const result: Result = {
+const result: OutageResult = {
   counts: { nginx: { sent: 2000, failed: 1200, slow: 0 }, haproxy: { sent: 2000, failed: 0, slow: 7 } },
   incorrectSeconds: 1,
   recovered: true,
   load: { stallMs: 30, pressure: 0.1 },
 };
 
-function formatCells(outcome: Result | Error): string[] {
+function formatCells(outcome: OutageResult | Error): string[] {
   const row = formatReport([{ scenario: 'drain', system: 'roster', result: outcome }]).split('\n')[2]!;
   return row.split(/ *\| */).slice(2, -1);
 }

@@ -11,17 +11,22 @@ import {
 import { compareServers } from '../../bench/report/summary.ts';
 import { renderLineChart } from '../../bench/report/svg.ts';
 import { Histogram } from '../../bench/support/histogram.ts';
-import { createWorkload, type Measurement, type Metrics, type Results } from '../../bench/support/measurement.ts';
+import {
+  type BenchmarkResults,
+  createWorkload,
+  type Measurement,
+  type WorkloadMetrics,
+} from '../../bench/support/measurement.ts';
 
 type WorkloadParams = Parameters<typeof createWorkload>[1];
 
 function buildMeasurements(
   name: string,
   numbers: WorkloadParams,
-  etcd: readonly Metrics[],
-  roster: readonly Metrics[],
+  etcd: readonly WorkloadMetrics[],
+  roster: readonly WorkloadMetrics[],
 ): Measurement[] {
-  const forServer = (server: 'etcd' | 'roster', rounds: readonly Metrics[]): Measurement[] =>
+  const forServer = (server: 'etcd' | 'roster', rounds: readonly WorkloadMetrics[]): Measurement[] =>
     rounds.map((figures, round) => ({ ...createWorkload(name, numbers), server, round, figures }));
   return [...forServer('etcd', etcd), ...forServer('roster', roster)];
 }
@@ -36,7 +41,7 @@ const putWith100Clients = { nodes: 1, clients: 100, valueBytes: 256 };
 
 describe('goals', () => {
   it('are evaluated against the median ratio across rounds', () => {
-    const rates = (values: number[]): Metrics[] => values.map((perSecond) => ({ perSecond }));
+    const rates = (values: number[]): WorkloadMetrics[] => values.map((perSecond) => ({ perSecond }));
     const measurements = buildMeasurements('put', putWith100Clients, rates([100, 200, 1000]), rates([190, 400, 3000]));
     expect(findGoalRow(measurements, 'put, 1 node, 100 clients')).toMatchObject({
       reached: 2,
@@ -47,7 +52,7 @@ describe('goals', () => {
   });
 
   it('require p99.9 latency to be no worse, at a fraction of the CPU time', () => {
-    const used = (p999Ms: number, cpuSecondsPer10k: number): Metrics[] => [{ p999Ms, cpuSecondsPer10k }];
+    const used = (p999Ms: number, cpuSecondsPer10k: number): WorkloadMetrics[] => [{ p999Ms, cpuSecondsPer10k }];
     const better = buildMeasurements('put', putWith100Clients, used(10, 4), used(10, 1));
     expect(findGoalRow(better, 'p99.9 of put, 1 node, 100').verdict).toBe('met');
     expect(findGoalRow(better, 'CPU time per put, 1 node, 100').verdict).toBe('met');
@@ -76,7 +81,7 @@ describe('goals', () => {
   });
 
   it('use the largest store for the memory goal', () => {
-    const mib = (count: number): Metrics[] => [{ residentBytes: count * 1024 ** 2 }];
+    const mib = (count: number): WorkloadMetrics[] => [{ residentBytes: count * 1024 ** 2 }];
     const measurements = [
       ...buildMeasurements('stored keys', { keys: 10 }, mib(10), mib(50)),
       ...buildMeasurements('stored keys', { keys: 1_000_000 }, mib(400), mib(300)),
@@ -97,13 +102,15 @@ describe('goals', () => {
 });
 
 describe('benchmark report', () => {
-  const rates = (perSecond: number): Metrics[] => [{ perSecond, p50Ms: 1, p99Ms: 2, p999Ms: 3, generatorCpuPart: 0.5 }];
+  const rates = (perSecond: number): WorkloadMetrics[] => [
+    { perSecond, p50Ms: 1, p99Ms: 2, p999Ms: 3, generatorCpuPart: 0.5 },
+  ];
   const measurements = [
     ...buildMeasurements('put', { ...putWith100Clients, clients: 1 }, rates(10), rates(20)),
     ...buildMeasurements('put', putWith100Clients, rates(100), rates(300)),
     { ...createWorkload('delete'), server: 'etcd' as const, round: 0, figures: {}, error: 'the server <ended>' },
   ];
-  const results: Results = {
+  const results: BenchmarkResults = {
     startedAt: '2026-01-02T03:04:05.000Z',
     tookSeconds: 120,
     quick: false,

@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { formatReport, type Series } from '../../bench/routes/report.ts';
-import type { Metrics, ProxyName, Result } from '../../bench/routes/trial.ts';
+import { formatReport, type ProxyRounds } from '../../bench/routes/report.ts';
+import type { ProxyMetrics, RoutingProxyName, RoutingResult } from '../../bench/routes/trial.ts';
 import { parseWrkReport } from '../../bench/routes/wrk.ts';
 
-const METRICS: Metrics = { perSecond: 9000, cpuUs: 100, newRouteMs: 900, checkMs: 200, reloadMs: 300 };
-const TIMEOUT: Result = { metrics: {}, failures: [{ kind: 'timeout', message: 'waited 60 s' }] };
+const METRICS: ProxyMetrics = { perSecond: 9000, cpuUs: 100, newRouteMs: 900, checkMs: 200, reloadMs: 300 };
+const TIMEOUT: RoutingResult = { metrics: {}, failures: [{ kind: 'timeout', message: 'waited 60 s' }] };
 
-const succeed = (metrics: Metrics = {}): Result => ({ metrics: { ...METRICS, ...metrics }, failures: [] });
+const succeed = (metrics: ProxyMetrics = {}): RoutingResult => ({ metrics: { ...METRICS, ...metrics }, failures: [] });
 
-function buildSeries(proxy: ProxyName, hosts: number, ...rounds: Result[]): Series {
+function buildSeries(proxy: RoutingProxyName, hosts: number, ...rounds: RoutingResult[]): ProxyRounds {
   return { proxy, version: '1.2.3', hosts, rounds };
 }
 
 /** Returns the first row, compared with 10 hosts of the same proxy and with a Traefik that takes 1 s. */
-function formatCells(proxy: ProxyName, ...rounds: Result[]): string[] {
+function formatCells(proxy: RoutingProxyName, ...rounds: RoutingResult[]): string[] {
   const report = formatReport([
     buildSeries(proxy, 4000, ...rounds),
     buildSeries(proxy, 10, succeed()),
@@ -50,7 +50,10 @@ describe('route benchmark results', () => {
   });
 
   it('distinguishes a failed load from a later timeout, and lists both', () => {
-    const result: Result = { metrics: {}, failures: [{ kind: 'error', message: 'wrk failed' }, ...TIMEOUT.failures] };
+    const result: RoutingResult = {
+      metrics: {},
+      failures: [{ kind: 'error', message: 'wrk failed' }, ...TIMEOUT.failures],
+    };
     expect(formatCells('caddy', result).slice(2)).toEqual(['error', 'error', 'incomplete', '-', '-', 'timeout', '-']);
     expect(formatReport([buildSeries('caddy', 500, result)])).toContain(
       '- Caddy, 500 hosts, round 1, error: wrk failed\n- Caddy, 500 hosts, round 1, timeout: waited 60 s',

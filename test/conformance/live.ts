@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { z } from 'zod';
 import { type ClientOptions, connect, key, prefix, type RosterClient } from '../../client/index.ts';
 import { parseLayout } from '../../registrator/layouts/layouts.ts';
-import type { Service as Registration } from '../../registrator/service/service.ts';
+import type { AgentService } from '../../registrator/service/service.ts';
 import type { Store } from './client.ts';
 
 const schema = z.object({
@@ -137,7 +137,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('a service', () => {
-    const registration = (name: string, id: string, overrides: Partial<Registration> = {}): Registration => ({
+    const registration = (name: string, id: string, overrides: Partial<AgentService> = {}): AgentService => ({
       name,
       id,
       ip: '10.0.0.1',
@@ -149,7 +149,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       origin: 'test',
       ...overrides,
     });
-    const register = (client: RosterClient, layout: string, ...services: Registration[]) => {
+    const register = (client: RosterClient, layout: string, ...services: AgentService[]) => {
       const pairs = services.map((service) => parseLayout(layout).toKeyValue(service)!);
       return client.transaction({ do: pairs.map(({ key: name, value }) => key(name).put(value)) });
     };

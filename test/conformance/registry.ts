@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import type { KeptLease } from '../../client/kv/api.ts';
 import { startAgent } from '../../registrator/agent/agent.ts';
 import { parseLayout } from '../../registrator/layouts/layouts.ts';
-import type { Service } from '../../registrator/service/service.ts';
+import type { AgentService } from '../../registrator/service/service.ts';
 import type { Source } from '../../registrator/sources/source.ts';
 import type { Registry, StoredKey } from '../../registrator/write/registries/registry.ts';
 import { eventually } from '../registrator/wait.ts';
@@ -131,7 +131,7 @@ export function registryConformance(name: string, createFixture: () => Promise<R
     });
 
     describe('with agents', () => {
-      const service = (id: string, port: number): Service => ({
+      const service = (id: string, port: number): AgentService => ({
         id,
         name: 'web',
         ip: '10.0.0.1',
@@ -143,8 +143,8 @@ export function registryConformance(name: string, createFixture: () => Promise<R
         origin: 'test',
       });
       /** Starts an agent whose services are controlled by the test. */
-      async function startTestAgent(services: readonly Service[], ttlSeconds = 60, agentRegistry?: Registry) {
-        let set = (_services: readonly Service[]): void => {};
+      async function startTestAgent(services: readonly AgentService[], ttlSeconds = 60, agentRegistry?: Registry) {
+        let set = (_services: readonly AgentService[]): void => {};
         const source: Source = {
           name: 'test',
           start(sink) {
@@ -161,7 +161,7 @@ export function registryConformance(name: string, createFixture: () => Promise<R
         );
         cleanups.push(() => running.close());
         await running.ready;
-        return { running, set: (desired: readonly Service[]) => set(desired) };
+        return { running, set: (desired: readonly AgentService[]) => set(desired) };
       }
 
       it("contains exactly the agent's services, and none after the agent stops", async () => {

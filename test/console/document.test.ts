@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { parseSettings } from '../../console/components/document.ts';
-import type { Format } from '../../console/components/format.ts';
+import type { ValueFormat } from '../../console/components/format.ts';
 
-const read = (text: string, format: Format) => {
+const read = (text: string, format: ValueFormat) => {
   const found = parseSettings(text, format);
   return found === undefined ? undefined : Object.fromEntries(found);
 };

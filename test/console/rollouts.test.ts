@@ -6,8 +6,14 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { SUBSCRIBERS_PREFIX } from '../../model/releases/prefixes.ts';
-import type { Change } from '../../model/rollouts/change.ts';
-import { formatGroupPrefix, formatRecord, type Member, SECTIONS, type Section } from '../../model/rollouts/records.ts';
+import type { RolloutChange } from '../../model/rollouts/change.ts';
+import {
+  formatGroupPrefix,
+  formatRecord,
+  type RolloutMember,
+  SECTIONS,
+  type Section,
+} from '../../model/rollouts/records.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../model/services/hold-marker.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { buildChange, buildHaltKeys, buildMemberKeys, buildTurnKeys } from '../e2e/fleet/rollout-records.ts';
@@ -34,8 +40,8 @@ const buildApiKeys = (
 /** The member record and the report of an instance that has read `change`. */
 function buildApiInstance(
   instance: string,
-  { stamps, releases }: Change,
-  fields: Partial<Member> = {},
+  { stamps, releases }: RolloutChange,
+  fields: Partial<RolloutMember> = {},
   unconfirmed = false,
 ): Keys {
   const release = releases[API.prefix]!;
@@ -79,11 +85,11 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     page.getByRole('region', { name: 'Instances', exact: true }).getByRole('row', { name }).waitFor();
   const waitForActions = (...names: string[]) =>
     expect.poll(() => page.getByRole('region', { name: 'Rollouts' }).locator('.btn').allTextContents()).toEqual(names);
-  const readChange = async (prefix: string, release: number): Promise<Change> => {
+  const readChange = async (prefix: string, release: number): Promise<RolloutChange> => {
     const { kvs } = await client.range({ key: `${prefix}pool` });
     return { ...buildChange({ ...API, prefix }, kvs[0]!.mod_revision), releases: { [prefix]: release } };
   };
-  const publish = async (prefix: string, release: number): Promise<Change> => {
+  const publish = async (prefix: string, release: number): Promise<RolloutChange> => {
     await client.put(`${prefix}pool`, `pool ${release}`);
     expect(await ctl('config', 'publish', prefix, '-m', `change ${release}`)).toMatchObject({ code: 0 });
     return readChange(prefix, release);
@@ -230,7 +236,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
   });
 
   it('records a failed release when replacing it, and rolls back to the last good one', async () => {
-    const halt = async (previous: Change, change: Change) =>
+    const halt = async (previous: RolloutChange, change: RolloutChange) =>
       put({
         ...buildApiInstance('api-1', change, { state: 'halted', runs: 1 }),
         ...buildApiKeys('halts', 'track', {

@@ -3,12 +3,12 @@ import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'nod
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { MessageReader, type MessageSink } from '../../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
-import { detectNonGrpcResponse, GrpcError, type Outcome, parseOutcome, streamResetError } from './grpc-error.ts';
+import { type CallOutcome, detectNonGrpcResponse, GrpcError, parseOutcome, streamResetError } from './grpc-error.ts';
 
 /** The maximum setTimeout delay. Deadlines beyond it are ignored. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-export interface CallOptions {
+interface CallOptions {
   /** Epoch milliseconds. Default: none. */
   readonly deadline?: number | undefined;
   /** Message size limits. */
@@ -31,7 +31,7 @@ export class Call {
   readonly #options: CallOptions;
   readonly #events: CallEvents;
   readonly #deadlineTimer: NodeJS.Timeout | undefined;
-  #outcome: Outcome | undefined;
+  #outcome: CallOutcome | undefined;
   #isFinished = false;
 
   constructor(stream: ClientHttp2Stream, options: CallOptions, events: CallEvents) {
@@ -125,7 +125,7 @@ export class Call {
     this.#end(error);
   }
 
-  #end(outcome: Outcome): void {
+  #end(outcome: CallOutcome): void {
     if (this.#isFinished) return;
     this.#isFinished = true;
     clearTimeout(this.#deadlineTimer);

@@ -7,7 +7,7 @@ import type { IncomingHttpHeaders } from 'node:http2';
 import { GrpcStatus } from '../../../core/errors.ts';
 import { onAbort, withTimeout } from '../../../lib/async/wait.ts';
 import { Call, type CallEvents } from './call.ts';
-import { type Connection, type Keepalive, openConnection } from './connection.ts';
+import { type Connection, type KeepaliveSettings, openConnection } from './connection.ts';
 import { GrpcError } from './grpc-error.ts';
 import type { ResponseBudget } from './response-budget.ts';
 import { SendQueue } from './send-queue.ts';
@@ -16,7 +16,7 @@ import type { DialTarget } from './socket.ts';
 export interface ChannelOptions extends DialTarget {
   /** The `:authority` of every call. */
   readonly authority: string;
-  readonly keepalive?: Partial<Keepalive>;
+  readonly keepalive?: Partial<KeepaliveSettings>;
   /** Message size limits. Default: none. */
   readonly sendBytesMax?: number | undefined;
   readonly receiveBytesMax?: number | undefined;
@@ -50,7 +50,7 @@ export interface DialRace {
 }
 
 /** Detects a dead peer within 15 s. etcd rejects pings sent more often than every 5 s. */
-const KEEPALIVE: Keepalive = { timeMs: 10_000, timeoutMs: 5_000 };
+const KEEPALIVE: KeepaliveSettings = { timeMs: 10_000, timeoutMs: 5_000 };
 /** Initial backoff after a failed connection attempt. It doubles with each consecutive failure. */
 const BACKOFF_MS_MIN = 50;
 /** Shorter than the endpoint selection timeout, so that a recovered server is found in time. */

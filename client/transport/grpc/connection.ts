@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { onAbort, setIoTimeout } from '../../../lib/async/wait.ts';
 import { type DialTarget, openSocket } from './socket.ts';
 
-export interface Keepalive {
+export interface KeepaliveSettings {
   /** Ping interval while calls are in flight. */
   readonly timeMs: number;
   /** How long to wait for a ping acknowledgment before closing the connection. */
@@ -20,7 +20,7 @@ const CLOSE_TIMEOUT_MS = 1_000;
 /** Resolves once the server completes the HTTP/2 handshake. Rejects on failure or when `signal` aborts. */
 export async function openConnection(
   target: DialTarget,
-  keepalive: Keepalive,
+  keepalive: KeepaliveSettings,
   signal: AbortSignal,
 ): Promise<Connection> {
   const socket = await openSocket(target, signal);
@@ -58,7 +58,7 @@ export async function openConnection(
 export class Connection {
   readonly #session: ClientHttp2Session;
   readonly #socket: Socket;
-  readonly #keepalive: Keepalive;
+  readonly #keepalive: KeepaliveSettings;
   /** Called once, when no more calls can be made. */
   onLost: () => void = () => {};
   #disconnectReason: string | undefined;
@@ -67,7 +67,7 @@ export class Connection {
   #isUnresponsive = false;
   #pingTimer: NodeJS.Timeout | undefined;
 
-  constructor(session: ClientHttp2Session, socket: Socket, keepalive: Keepalive) {
+  constructor(session: ClientHttp2Session, socket: Socket, keepalive: KeepaliveSettings) {
     this.#session = session;
     this.#socket = socket;
     this.#keepalive = keepalive;

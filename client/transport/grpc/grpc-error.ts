@@ -34,10 +34,10 @@ const STATUS_BY_RESET_CODE: Readonly<Record<number, GrpcStatus>> = {
 };
 
 /** The outcome of a call: an error, or `ok`. */
-export type Outcome = GrpcError | 'ok';
+export type CallOutcome = GrpcError | 'ok';
 
 /** Parses the outcome from the `grpc-status` header. Returns undefined if the header is absent. */
-export function parseOutcome(headers: IncomingHttpHeaders): Outcome | undefined {
+export function parseOutcome(headers: IncomingHttpHeaders): CallOutcome | undefined {
   const status = headers['grpc-status'];
   if (status === undefined) return undefined;
   const code = Number(status);

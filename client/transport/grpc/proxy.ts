@@ -10,7 +10,7 @@ export interface Proxy {
 }
 
 /** The destination that the proxy connects to. An IPv6 address has no brackets. */
-export interface Target {
+interface Target {
   readonly host: string;
   readonly port: number;
 }

@@ -21,15 +21,15 @@ export class BackendError extends Error {
 }
 
 /** Values by normalized key. The value is undefined for a deleted key. */
-export type Pairs = ReadonlyMap<string, KeyValueText | undefined>;
+export type BackendValues = ReadonlyMap<string, KeyValueText | undefined>;
 
 export interface ReadResult {
   /** True if `pairs` is the complete content, false if it holds only the changes since the last read. */
   readonly whole: boolean;
-  readonly pairs: Pairs;
+  readonly pairs: BackendValues;
 }
 
-export interface Backend {
+export interface KeyBackend {
   /** The name in error messages, such as `redis 127.0.0.1:6379`. */
   readonly name: string;
   /**

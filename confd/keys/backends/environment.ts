@@ -4,7 +4,7 @@
  */
 import { REPLACEMENT_CHARACTER, readEnvBytes } from '../../../lib/cli/raw-process.ts';
 import { decodeValue } from '../../../lib/text/byte-text.ts';
-import { type Backend, KeyValueCollector, type ReadResult } from './backend.ts';
+import { type KeyBackend, KeyValueCollector, type ReadResult } from './backend.ts';
 
 /** Converts an environment variable name to a key. */
 export function variableNameToKey(name: string): string {
@@ -26,7 +26,7 @@ export function listSelectedVariables(environment: NodeJS.ProcessEnv, paths: rea
   return keys.filter((key) => paths.some((path) => selectsVariable(path, key))).sort();
 }
 
-export class EnvironmentBackend implements Backend {
+export class EnvironmentBackend implements KeyBackend {
   readonly name = 'the environment';
   readonly #environment: NodeJS.ProcessEnv;
 

@@ -12,7 +12,7 @@ import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { KeyValueText } from '../../../lib/text/byte-text.ts';
 import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
-import { type Backend, BackendError, KeyValueCollector, type ReadResult } from './backend.ts';
+import { BackendError, type KeyBackend, KeyValueCollector, type ReadResult } from './backend.ts';
 
 /** Maximum size of a single file. */
 export const FILE_BYTES_MAX = 4 * 1024 * 1024;
@@ -40,7 +40,7 @@ interface FoundFile {
   size: number;
 }
 
-export class FilesBackend implements Backend {
+export class FilesBackend implements KeyBackend {
   readonly name: string;
   readonly #paths: readonly string[];
   readonly #filter: Glob;

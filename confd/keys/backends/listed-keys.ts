@@ -9,16 +9,16 @@ import { Notifier } from '../../../lib/async/notifier.ts';
 import { Backoff, sleep } from '../../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ChangeListener, KeySource, KeySourceOptions } from '../key-source.ts';
-import { type Change, isCleanKey, KeyTree } from '../key-tree.ts';
+import { isCleanKey, KeyTree, type TreeChange } from '../key-tree.ts';
 import { inAnyScope } from '../scope.ts';
-import type { Backend, ReadResult } from './backend.ts';
+import type { KeyBackend, ReadResult } from './backend.ts';
 
 export class BackendKeySource implements KeySource {
   readonly tree = new KeyTree();
   readonly watching: boolean;
   readonly retainedKeys = 0;
   readonly #infersScopes: boolean;
-  readonly #backend: Backend;
+  readonly #backend: KeyBackend;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
   readonly #activity = new Notifier();
@@ -34,7 +34,7 @@ export class BackendKeySource implements KeySource {
   #watchLoop: Promise<void> | undefined;
   #pendingRead: Promise<unknown> = Promise.resolve();
 
-  constructor(backend: Backend, log: Logger, options: KeySourceOptions) {
+  constructor(backend: KeyBackend, log: Logger, options: KeySourceOptions) {
     this.#backend = backend;
     this.#log = log;
     this.watching = options.watch;
@@ -60,7 +60,7 @@ export class BackendKeySource implements KeySource {
     if (sorted.length === this.#scopes.size && sorted.every((scope) => this.#scopes.has(scope))) return;
     this.#scopes = new Set(sorted);
     this.#loadedScopes &&= new Set([...this.#loadedScopes].filter((scope) => this.#isInScope(scope)));
-    const dropped: Change[] = [];
+    const dropped: TreeChange[] = [];
     for (const key of [...this.tree.keysUnder('')]) {
       const change = this.#isInScope(key) ? undefined : this.tree.delete(key);
       if (change !== undefined) dropped.push(change);
@@ -152,8 +152,8 @@ export class BackendKeySource implements KeySource {
   }
 
   #apply({ whole, pairs }: ReadResult, scopes: readonly string[]): void {
-    const changes: Change[] = [];
-    const record = (change: Change | undefined) => change !== undefined && changes.push(change);
+    const changes: TreeChange[] = [];
+    const record = (change: TreeChange | undefined) => change !== undefined && changes.push(change);
     for (const [key, value] of pairs) {
       if (value === undefined) record(this.tree.delete(key));
       else if (isCleanKey(key) && this.#isInScope(key)) record(this.tree.set(key, value));
@@ -167,7 +167,7 @@ export class BackendKeySource implements KeySource {
     this.#activity.notify();
   }
 
-  #publish(changes: readonly Change[]): void {
+  #publish(changes: readonly TreeChange[]): void {
     if (changes.length === 0) return;
     this.#revision++;
     for (const listener of this.#listeners) listener(changes, this.#revision);

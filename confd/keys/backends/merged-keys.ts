@@ -5,7 +5,7 @@
 import type { HoldStatus } from '../../../client/catalog/report.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { ChangeListener, KeyRequest, KeySource } from '../key-source.ts';
-import { type Change, KeyTree } from '../key-tree.ts';
+import { KeyTree, type TreeChange } from '../key-tree.ts';
 
 export class MergedKeySource implements KeySource {
   readonly tree = new KeyTree();
@@ -105,8 +105,8 @@ export class MergedKeySource implements KeySource {
     await Promise.all(this.#sources.map((source) => source.close()));
   }
 
-  #merge(changes: readonly Change[]): void {
-    const merged: Change[] = [];
+  #merge(changes: readonly TreeChange[]): void {
+    const merged: TreeChange[] = [];
     for (const { key } of changes) {
       const node = this.#sources.findLast((source) => source.tree.node(key)?.value !== undefined)?.tree.node(key);
       const change = node?.value === undefined ? this.tree.delete(key) : this.tree.set(key, node.value, node.isHeld);

@@ -8,7 +8,7 @@ import { onAbort } from '../../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { decodeValue, type KeyValueText } from '../../../lib/text/byte-text.ts';
 import { inScope } from '../scope.ts';
-import { type Backend, BackendError, KeyValueCollector, type Pairs, type ReadResult } from './backend.ts';
+import { BackendError, type BackendValues, type KeyBackend, KeyValueCollector, type ReadResult } from './backend.ts';
 
 /** Keys per round trip. */
 const BATCH_KEYS = 500;
@@ -50,7 +50,7 @@ const NOTIFICATION_MESSAGES: Readonly<Record<NotificationSupport, string>> = {
 /** A string, or the fields of a hash. */
 type Entry = KeyValueText | ReadonlyMap<string, KeyValueText>;
 
-export class RedisBackend implements Backend {
+export class RedisBackend implements KeyBackend {
   readonly name: string;
   readonly #options: RedisBackendOptions;
   readonly #log: Logger;
@@ -197,7 +197,7 @@ export class RedisBackend implements Backend {
     return [key, `${key}${separator.replace(/[*?[\]\\^-]/g, '\\$&')}*`];
   }
 
-  async #readAll(client: Redis, scopes: readonly string[]): Promise<Pairs> {
+  async #readAll(client: Redis, scopes: readonly string[]): Promise<BackendValues> {
     const entries = new Map<string, Entry>();
     const limits = new KeyValueCollector(this.name);
     const wanted = new Set(scopes.filter((scope) => scope !== '').map((scope) => this.#toRedisKey(scope)));

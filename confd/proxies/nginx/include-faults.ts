@@ -2,7 +2,7 @@
 import type { OptionFiles } from '../common/setup.ts';
 import { listIncludeNames } from '../common/sites.ts';
 import { ALL_HOSTS, GLOBAL, type IncludeTexts, isSnippetKey } from '../includes/include-files.ts';
-import { listStatements, type Statement, UnsupportedInclude } from './included-files.ts';
+import { listStatements, type NginxStatement, UnsupportedInclude } from './included-files.ts';
 import { endsWithDirective } from './syntax.ts';
 
 /** These would affect other hosts, or fail only once nginx reloads. */
@@ -13,7 +13,7 @@ const AUTH_DIRECTIVES = ['auth_basic', 'auth_basic_user_file', 'auth_request'];
 /** In a route's location, nginx would ignore the first, and the second would replace Roster's access log. */
 const HOST_DIRECTIVES = ['client_max_body_size', 'access_log'];
 
-type Files = ReadonlyMap<string, readonly Statement[]>;
+type Files = ReadonlyMap<string, readonly NginxStatement[]>;
 
 function inspect(texts: IncludeTexts, findFault: (files: Files) => string | undefined): string | undefined {
   try {
@@ -58,13 +58,13 @@ function findOverriddenDenial(files: Files, name: string, earlier: readonly stri
   );
 }
 
-function findSnippetFault(text: string, statements: readonly Statement[]): string | undefined {
+function findSnippetFault(text: string, statements: readonly NginxStatement[]): string | undefined {
   if (!endsWithDirective(text)) return 'a ";" or a brace is missing';
   const misplaced = statements.find(({ name }) => HOST_DIRECTIVES.includes(name));
   if (misplaced !== undefined) return `"${misplaced.name}" does not work in a snippet; move it to the host's file`;
   if (statements.some(({ name }) => name === 'limit_except'))
     return '"limit_except" would skip the rules of other files; use: if ($request_method !~ ^(GET|HEAD)$) { return 405; }';
-  const isPrivate = ({ values: [first = ''], children }: Statement): boolean =>
+  const isPrivate = ({ values: [first = ''], children }: NginxStatement): boolean =>
     first.startsWith('@') || (first.startsWith('=') && children.some(({ name }) => name === 'internal'));
   return statements.some((statement) => statement.name === 'location' && !isPrivate(statement))
     ? `a location would take requests away from the host's routes; use "location @NAME", or "location = PATH" with "internal"`
@@ -91,7 +91,7 @@ export function findOptionFault({ texts, snippets, grpc }: OptionFiles): string 
   });
 }
 
-const breaks = ({ name, values, children }: Statement): boolean =>
+const breaks = ({ name, values, children }: NginxStatement): boolean =>
   name === 'break' || (name === 'rewrite' && values[2] === 'break') || (name === 'if' && children.some(breaks));
 
 /** Only the last `if` that matches keeps its headers. */
@@ -118,7 +118,7 @@ function findReplacedAuth(files: Files, snippet: string, earlier: readonly strin
 
 function findOptionalRule(files: Files): string | undefined {
   const names = [...files.keys()];
-  const isLenient = ({ name, values }: Statement): boolean => name === 'satisfy' && values[0] === 'any';
+  const isLenient = ({ name, values }: NginxStatement): boolean => name === 'satisfy' && values[0] === 'any';
   const lenient = names.find((name) => files.get(name)!.some(isLenient));
   const restricts = (name: string): boolean =>
     [...ADDRESS_DIRECTIVES, ...AUTH_DIRECTIVES].some((directive) => has(files, name, directive));

@@ -13,12 +13,12 @@ const SUPPORTED_PATTERN = /^\/[^*?[\\]*\*[^*?[\\/]*$/;
 /** An `include` that cannot be followed may hide access rules. */
 export class UnsupportedInclude extends Error {}
 
-export interface Statement {
+export interface NginxStatement {
   readonly name: string;
   readonly values: readonly string[];
   readonly text: string;
   /** Those in its block. */
-  readonly children: readonly Statement[];
+  readonly children: readonly NginxStatement[];
 }
 
 /** nginx reports the files that cannot be read. */
@@ -32,7 +32,7 @@ function listIncludedFiles(pattern: string): string[] {
 }
 
 /** Returns the directives with each `include` replaced by its files. Throws an {@link UnsupportedInclude}. */
-export function listStatements(text: string, directives = parseDirectives(text), depth = 0): Statement[] {
+export function listStatements(text: string, directives = parseDirectives(text), depth = 0): NginxStatement[] {
   return directives.flatMap(({ words: [name = '', ...values], start, end, children = [] }) => {
     if (name !== 'include')
       return { name, values, text: text.slice(start, end), children: listStatements(text, [...children], depth) };

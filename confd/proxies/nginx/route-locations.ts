@@ -6,7 +6,7 @@ import { hasOptions } from '../../routes/refusals.ts';
 import { ATTEMPTS_MAX } from '../common/setup.ts';
 import type { AppliedOptions, ProxyRoute, ProxySite } from '../common/sites.ts';
 import { formatBuffering, formatRetryCondition, REQUEST_HEADERS } from './directives.ts';
-import { listStatements, type Statement } from './included-files.ts';
+import { listStatements, type NginxStatement } from './included-files.ts';
 import { parseDirectives } from './syntax.ts';
 
 /** A location inherits each of these lists only if it adds nothing to it, so it has to repeat the inherited part. */
@@ -30,17 +30,17 @@ const LISTS = [
 /** HTTP/2 forbids these. */
 const HOP_HEADERS = ['upgrade', 'connection'];
 
-type Parse = (text: string) => readonly Statement[];
+type Parse = (text: string) => readonly NginxStatement[];
 
 /** The directives around a location. */
 interface Context {
-  readonly global: readonly Statement[];
-  readonly host: readonly Statement[];
+  readonly global: readonly NginxStatement[];
+  readonly host: readonly NginxStatement[];
 }
 
 /** `sites` have their final upstream names. The snippets' own locations join the site's include files. */
 export function addLocations(sites: readonly ProxySite<ProxyRoute>[], globalInclude: string): ProxySite<ProxyRoute>[] {
-  const parsed = new Map<string, readonly Statement[]>();
+  const parsed = new Map<string, readonly NginxStatement[]>();
   const parse: Parse = (text) => parsed.get(text) ?? parsed.set(text, listStatements(text)).get(text)!;
   return sites.map((site) => {
     if (!hasOptions(site)) return site;
@@ -138,14 +138,14 @@ function formatSettings({ grpc, https, sticky, timeout, caFile }: AppliedOptions
   ].join(' ');
 }
 
-const select = (statements: readonly Statement[], ...names: string[]): string[] =>
+const select = (statements: readonly NginxStatement[], ...names: string[]): string[] =>
   statements.flatMap(({ name, text }) => (names.includes(name) ? text : []));
 
 const inherit = ({ global, host }: Context, names: readonly string[]): string[] =>
   select(select(host, ...names).length > 0 ? host : global, ...names);
 
 /** Omits the error pages, which have to follow those of the location. */
-function repeatLists(own: readonly Statement[], context: Context, grpc: boolean): string[] {
+function repeatLists(own: readonly NginxStatement[], context: Context, grpc: boolean): string[] {
   const hidden = grpc ? select([...context.host, ...own], 'proxy_hide_header').map(toGrpc) : [];
   const isExtended = (names: readonly string[]): boolean =>
     select(own, ...names).length > 0 || (hidden.length > 0 && names.includes('grpc_hide_header'));
@@ -155,7 +155,7 @@ function repeatLists(own: readonly Statement[], context: Context, grpc: boolean)
 const toGrpc = (text: string): string => text.replace(/^proxy_/, 'grpc_');
 
 /** A more specific file replaces a header. gRPC has its own directive, but gets the headers that are set for HTTP too. */
-function listHeaders(own: readonly Statement[], { host }: Context, grpc: boolean): string[] {
+function listHeaders(own: readonly NginxStatement[], { host }: Context, grpc: boolean): string[] {
   const directive = grpc ? 'grpc_set_header' : 'proxy_set_header';
   if (!grpc && select(own, directive).length === 0) return [];
   const headers = new Map(

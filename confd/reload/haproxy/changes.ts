@@ -1,14 +1,14 @@
 /** Compares two HAProxy configurations and finds the runtime server changes that are equivalent to a reload. */
-import { type Backend, differsInSetting, parseConfiguration } from './config.ts';
-import { canBeAdded, haveSameAddress, haveSameOptions, type Server } from './server.ts';
+import { differsInSetting, type HaproxyBackend, parseConfiguration } from './config.ts';
+import { canBeAdded, type HaproxyServer, haveSameAddress, haveSameOptions } from './server.ts';
 
 export interface ServerChange {
   readonly kind: 'add' | 'move' | 'weigh' | 'remove';
-  readonly backend: Backend;
+  readonly backend: HaproxyBackend;
   /** `backend/server` */
   readonly id: string;
   /** The new state, or the last state of a removed server. */
-  readonly server: Server;
+  readonly server: HaproxyServer;
 }
 
 const SETTING_CHANGED = 'a setting changed, or a server with unsupported settings';
@@ -28,11 +28,11 @@ export function planChanges(before: string, after: string): ServerChange[] | str
   return changes;
 }
 
-function planBackend(old: Backend, desired: Backend): ServerChange[] | string {
+function planBackend(old: HaproxyBackend, desired: HaproxyBackend): ServerChange[] | string {
   const backend = desired.name;
   if (!keepsBackupOrder(old, desired)) return `the order of the backups in ${backend} changed`;
   const changes: ServerChange[] = [];
-  const plan = (kind: ServerChange['kind'], name: string, server: Server) =>
+  const plan = (kind: ServerChange['kind'], name: string, server: HaproxyServer) =>
     changes.push({ kind, backend: desired, id: `${backend}/${name}`, server });
   for (const [name, server] of desired.servers) {
     const existing = old.servers.get(name);
@@ -60,7 +60,7 @@ function planBackend(old: Backend, desired: Backend): ServerChange[] | string {
 /**
  * The runtime API cannot set a server's position, so only removals are possible when there are several ranked backups.
  */
-function keepsBackupOrder(old: Backend, { rankedBackups }: Backend): boolean {
+function keepsBackupOrder(old: HaproxyBackend, { rankedBackups }: HaproxyBackend): boolean {
   if (rankedBackups.length <= 1) return true;
   const desired = new Set(rankedBackups);
   const kept = old.rankedBackups.filter((name) => desired.has(name));

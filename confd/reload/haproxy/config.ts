@@ -9,21 +9,21 @@ import {
   OTHER_SECTIONS,
   UNORDERED_ALGORITHMS,
 } from './directives.ts';
-import { parseServer, type Server } from './server.ts';
+import { type HaproxyServer, parseServer } from './server.ts';
 
-export interface Backend {
+export interface HaproxyBackend {
   readonly name: string;
-  readonly servers: ReadonlyMap<string, Server>;
+  readonly servers: ReadonlyMap<string, HaproxyServer>;
   /** The potential backup servers, in order. Only set if traffic goes to just the first healthy backup. */
   readonly rankedBackups: readonly string[];
   readonly isHttp: boolean;
   readonly algorithm: string | undefined;
 }
 
-export interface Configuration {
+interface Configuration {
   /** All lines except the server lines parsed into `backends`. */
   readonly structure: string;
-  readonly backends: ReadonlyMap<string, Backend>;
+  readonly backends: ReadonlyMap<string, HaproxyBackend>;
 }
 
 /** The settings that a section inherits from `defaults`. */
@@ -65,7 +65,7 @@ export function parseConfiguration(text: string): Configuration | undefined {
   const sections = splitSections(lines);
   if (sections === undefined || hasLateTlsDefaults(lines)) return undefined;
   if (lines.some((line) => LOAD_TIME_FETCHES.test(line.text))) return undefined;
-  const backends = new Map<string, Backend>();
+  const backends = new Map<string, HaproxyBackend>();
   const parsed = new Set<Line>();
   const namedDefaults = new Map<string, Readonly<Settings>>();
   // A file that starts with a backend is one of several, and inherits its defaults from another file.
@@ -135,8 +135,8 @@ function parseHeader({ words }: Line): { kind: string; name: string; from: strin
 }
 
 /** Adds the lines of the returned servers to `parsed`. */
-function parseBackend(backend: string, lines: readonly Line[], settings: Settings, parsed: Set<Line>): Backend {
-  const declared = new Map<string, { line: Line; server: Server | undefined }>();
+function parseBackend(backend: string, lines: readonly Line[], settings: Settings, parsed: Set<Line>): HaproxyBackend {
+  const declared = new Map<string, { line: Line; server: HaproxyServer | undefined }>();
   for (const line of lines) {
     const [keyword, name = '', address = '', ...options] = line.words;
     if (keyword !== 'server') applyDirective(settings, line.words);
@@ -147,7 +147,7 @@ function parseBackend(backend: string, lines: readonly Line[], settings: Setting
       declared.set(name, { line, server: arePlainWords(words) ? parseServer(address, words) : undefined });
     }
   }
-  const servers = new Map<string, Server>();
+  const servers = new Map<string, HaproxyServer>();
   const rankedBackups: string[] = [];
   const { isSupported: isUnderstood, isHttp, algorithm } = settings;
   const isSupported = isUnderstood && (algorithm === undefined || UNORDERED_ALGORITHMS.has(algorithm));

@@ -1,7 +1,7 @@
 /** Applies server changes to a running HAProxy through its runtime socket. */
 import type { ServerChange } from './changes.ts';
-import { formatServer, haveSameAddress, haveSameOptions, type Server } from './server.ts';
-import { Session } from './session.ts';
+import { formatServer, type HaproxyServer, haveSameAddress, haveSameOptions } from './server.ts';
+import { HaproxySession } from './session.ts';
 import { isSameWorker, readWorker, waitForWorker } from './worker.ts';
 
 /** A command and the pattern that its response must match. */
@@ -28,7 +28,7 @@ export class HaproxyRuntime {
    * Removed servers, by ID, that HAProxy could not delete yet because they had connections. They are in maintenance
    * mode.
    */
-  readonly #drainingServers = new Map<string, Server>();
+  readonly #drainingServers = new Map<string, HaproxyServer>();
 
   constructor(socketPath: string) {
     this.#socketPath = socketPath;
@@ -38,7 +38,7 @@ export class HaproxyRuntime {
   async apply(changes: readonly ServerChange[]): Promise<void> {
     if (changes.length === 0) return;
     const filterByKind = (kind: ServerChange['kind']) => changes.filter((change) => change.kind === kind);
-    const session = new Session(this.#socketPath);
+    const session = new HaproxySession(this.#socketPath);
     try {
       await session.open();
       const worker = await readWorker(session);
@@ -61,7 +61,7 @@ export class HaproxyRuntime {
   }
 
   /** Servers that are still busy go to the end of the queue. */
-  async #deleteDrained(session: Session): Promise<void> {
+  async #deleteDrained(session: HaproxySession): Promise<void> {
     const oldest = [...this.#drainingServers].slice(0, RETRIES_MAX);
     const responses = await session.run(oldest.map(([id]) => `del server ${id}`));
     for (const [index, [id, server]] of oldest.entries()) {
@@ -74,7 +74,7 @@ export class HaproxyRuntime {
    * A removed server may still exist under the same name. If so, it is deleted first, or reused if it still has
    * connections.
    */
-  async #add(session: Session, changes: readonly ServerChange[]): Promise<void> {
+  async #add(session: HaproxySession, changes: readonly ServerChange[]): Promise<void> {
     const responses = await session.run(changes.map(({ id }) => `del server ${id}`));
     const numbers = await assignNumericIds(session, changes);
     const steps: Step[] = [];
@@ -94,7 +94,7 @@ export class HaproxyRuntime {
     await runSteps(session, changes.flatMap(buildStartSteps));
   }
 
-  async #remove(session: Session, changes: readonly ServerChange[]): Promise<void> {
+  async #remove(session: HaproxySession, changes: readonly ServerChange[]): Promise<void> {
     await runSteps(session, changes.flatMap(buildStopSteps));
     const responses = await runSteps(session, changes.map(buildDeleteStep));
     for (const [index, { id, server }] of changes.entries()) {
@@ -106,7 +106,7 @@ export class HaproxyRuntime {
   }
 }
 
-async function runSteps(session: Session, steps: readonly Step[]): Promise<string[]> {
+async function runSteps(session: HaproxySession, steps: readonly Step[]): Promise<string[]> {
   const responses = await session.run(steps.map(({ command }) => command));
   for (const [index, { command, wanted }] of steps.entries()) {
     if (!wanted.test(responses[index]!)) throw new Error(`${command}: ${responses[index]}`);
@@ -147,7 +147,7 @@ function buildAddressStep({ id, server: { host, port } }: ServerChange): Step {
  * leaves maintenance mode is up until its first failed check, as after a reload, whereas `health up` would require
  * `fall` failed checks.
  */
-async function resetHealth(session: Session, moves: readonly ServerChange[]): Promise<void> {
+async function resetHealth(session: HaproxySession, moves: readonly ServerChange[]): Promise<void> {
   for (const backend of new Set(moves.map((move) => move.backend))) {
     const rows = await session.readTable(`show servers state ${backend.name}`);
     const down = new Set(rows.filter((row) => row.srv_op_state === '0').map((row) => `${row.be_name}/${row.srv_name}`));
@@ -182,7 +182,7 @@ function buildDeleteStep({ id, server }: ServerChange): Step {
  * A move closes only idle connections. An active connection returns to the pool and keeps sending requests to the old
  * address for as long as traffic continues.
  */
-async function verifyMoves(session: Session, moves: readonly ServerChange[]): Promise<void> {
+async function verifyMoves(session: HaproxySession, moves: readonly ServerChange[]): Promise<void> {
   for (const backend of new Set(moves.map((move) => move.backend))) {
     if (!backend.isHttp) continue;
     const rows = await session.readTable(`show servers conn ${backend.name}`);
@@ -197,7 +197,10 @@ async function verifyMoves(session: Session, moves: readonly ServerChange[]): Pr
  * Assigns numeric IDs to the servers that `balance random` places on its hash ring. HAProxy 2.6 hashes the ID before
  * assigning one, so all added servers would otherwise share the same points, and most would receive no traffic.
  */
-async function assignNumericIds(session: Session, adds: readonly ServerChange[]): Promise<Map<ServerChange, number>> {
+async function assignNumericIds(
+  session: HaproxySession,
+  adds: readonly ServerChange[],
+): Promise<Map<ServerChange, number>> {
   const numbers = new Map<ServerChange, number>();
   for (const backend of new Set(adds.map((add) => add.backend))) {
     if (backend.algorithm !== 'random') continue;

@@ -2,9 +2,9 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 
 /** The effective options, after applying `default-server` and overrides. Flags have an empty value. */
-export type ServerOptions = ReadonlyMap<string, string>;
+type ServerOptions = ReadonlyMap<string, string>;
 
-export interface Server {
+export interface HaproxyServer {
   readonly host: string;
   readonly port: string;
   readonly weight: string;
@@ -83,7 +83,7 @@ const FILE_DEFAULTS: ServerOptions = new Map([
  * `words` holds the options from all applicable `default-server` lines, followed by the server's own. Returns undefined
  * if the server uses unsupported syntax.
  */
-export function parseServer(address: string, words: readonly string[]): Server | undefined {
+export function parseServer(address: string, words: readonly string[]): HaproxyServer | undefined {
   const [, ipv6 = '', ipv4 = '', port] = /^(?:\[(.+)\]|(.+)):([1-9]\d{0,4})$/.exec(address) ?? [];
   const options = parseOptions(words);
   if (port === undefined || !(isIPv6(ipv6) || isIPv4(ipv4)) || options === undefined) return undefined;
@@ -110,20 +110,20 @@ function parseOptions(words: readonly string[]): Map<string, string> | undefined
   return hasHostName ? undefined : options;
 }
 
-export function haveSameOptions({ options: a }: Server, { options: b }: Server): boolean {
+export function haveSameOptions({ options: a }: HaproxyServer, { options: b }: HaproxyServer): boolean {
   return a.size === b.size && [...a].every(([name, value]) => b.get(name) === value);
 }
 
-export function haveSameAddress(a: Server, b: Server): boolean {
+export function haveSameAddress(a: HaproxyServer, b: HaproxyServer): boolean {
   return a.host === b.host && a.port === b.port;
 }
 
-export function canBeAdded({ options }: Server): boolean {
+export function canBeAdded({ options }: HaproxyServer): boolean {
   return [...options.keys()].every((name) => !FILE_ONLY_OPTIONS.has(name));
 }
 
 /** Spells out every setting that HAProxy infers for a server declared in the file but not for one added at runtime. */
-export function formatServer({ host, port, weight, options }: Server): string {
+export function formatServer({ host, port, weight, options }: HaproxyServer): string {
   const all = new Map([...FILE_DEFAULTS, ...options, ['weight', weight]]);
   if (options.has('check') && !options.has('port') && !options.has('addr')) {
     if (options.has('ssl')) all.set('check-ssl', '');

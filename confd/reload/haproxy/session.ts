@@ -7,7 +7,7 @@ const RESPONSE_CHARS_MAX = 4 * 1024 * 1024;
 /** In interactive mode, HAProxy ends each response with a prompt. */
 const PROMPT = '\n> ';
 
-export class Session {
+export class HaproxySession {
   readonly #path: string;
   readonly #responseCharsMax: number;
   readonly #socket: Socket;

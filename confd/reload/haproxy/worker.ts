@@ -8,7 +8,7 @@ import {
   readStatus,
 } from '../../../lib/process/process-table.ts';
 import { POLL_MS } from '../observe/observation.ts';
-import { Session } from './session.ts';
+import { HaproxySession } from './session.ts';
 
 export interface Worker {
   readonly pid: number;
@@ -18,7 +18,7 @@ export interface Worker {
   readonly startMs: number;
 }
 
-export async function readWorker(session: Session): Promise<Worker | undefined> {
+export async function readWorker(session: HaproxySession): Promise<Worker | undefined> {
   const [response = ''] = await session.run(['show info float']);
   const field = (name: string): number => Number(new RegExp(`^${name}: ([\\d.]+)$`, 'm').exec(response)?.[1]);
   const [pid, uptimeMs] = [field('Pid'), field('Uptime_sec') * 1_000];
@@ -28,7 +28,7 @@ export async function readWorker(session: Session): Promise<Worker | undefined> 
 
 /** Resolves with undefined if no worker responds, as can happen during a reload. */
 export async function queryWorker(socketPath: string): Promise<Worker | undefined> {
-  const session = new Session(socketPath);
+  const session = new HaproxySession(socketPath);
   try {
     await session.open();
     return await readWorker(session);

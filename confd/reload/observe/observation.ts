@@ -7,7 +7,7 @@ export const POLL_MS = 50;
 export const QUOTED_LINES_MAX = 8;
 export const QUOTED_LINE_LENGTH_MAX = 400;
 
-export interface Verdict extends CommandResult {
+export interface ReloadVerdict extends CommandResult {
   /**
    * Set if the proxy is still running with its previous files and another attempt could interrupt its traffic. Resolves
    * with true once the proxy has been restarted or reloaded externally.
@@ -16,7 +16,7 @@ export interface Verdict extends CommandResult {
 }
 
 /** Created before a reload action and called with its result. Resolves when the proxy has accepted or rejected the reload. */
-export type Observation = (sent: CommandResult) => Promise<Verdict>;
+export type Observation = (sent: CommandResult) => Promise<ReloadVerdict>;
 
 /** The `exec_cmd` process, which is a process group leader. */
 export interface ChildGroup {

@@ -30,7 +30,7 @@ export interface SourcedCertificate extends Certificate {
   readonly directory?: string;
 }
 
-export interface CertificatePaths {
+interface CertificatePaths {
   /** `--certificate-dir` */
   readonly source: string | undefined;
   readonly copies: string;

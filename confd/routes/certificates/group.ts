@@ -23,7 +23,7 @@ import {
 import type { GroupRecord } from '../../../model/certificates/records.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { splitIntoChunks } from '../../../model/nested-writes.ts';
-import type { Change, Replica, StoredRecord } from './replica.ts';
+import type { CertificateReplica, ConditionalWrite, StoredRecord } from './replica.ts';
 
 /** Limit on the wait for the first list, and for the watch to deliver a write. */
 const WAIT_MS_MAX = 5_000;
@@ -43,7 +43,7 @@ export interface GroupDeps {
 }
 
 export class CertificateGroup {
-  readonly replica: Replica;
+  readonly replica: CertificateReplica;
   readonly prefix: string;
   readonly #name: string;
   readonly #deps: GroupDeps;
@@ -59,7 +59,7 @@ export class CertificateGroup {
   #writeError: string | undefined;
   #following: Promise<void> | undefined;
 
-  constructor(name: string, replica: Replica, deps: GroupDeps) {
+  constructor(name: string, replica: CertificateReplica, deps: GroupDeps) {
     this.replica = replica;
     this.prefix = formatGroupPrefix(name);
     this.#name = name;
@@ -113,7 +113,7 @@ export class CertificateGroup {
   }
 
   /** Resolves with whether the changes are known to have been applied, once the replica reflects the outcome. */
-  async commit(changes: readonly Change[]): Promise<boolean> {
+  async commit(changes: readonly ConditionalWrite[]): Promise<boolean> {
     try {
       const isCommitted = await new ClientStore(this.#deps.client, { signal: this.#stop.signal }).commit({
         conditions: changes.map(({ path, modRevision }) => ({
@@ -139,7 +139,7 @@ export class CertificateGroup {
     }
   }
 
-  /** Writes what {@link Replica.listRepairs} returns. */
+  /** Writes what {@link CertificateReplica.listRepairs} returns. */
   requestRepair(): void {
     if (!this.#deps.isReadOnly && this.#access === 'granted') this.#repairer.runIn(REPAIR_DELAY_MS);
   }
@@ -206,7 +206,8 @@ export class CertificateGroup {
   }
 
   async #repair(): Promise<void> {
-    const isCurrent = ({ path, modRevision }: Change): boolean => this.replica.getRevision(path) === modRevision;
+    const isCurrent = ({ path, modRevision }: ConditionalWrite): boolean =>
+      this.replica.getRevision(path) === modRevision;
     for (const chunk of splitIntoChunks(this.replica.listRepairs(), REPAIRS_PER_WRITE)) {
       // Another renderer may have been faster. Its writes lead to another pass.
       const changes = chunk.filter(isCurrent);

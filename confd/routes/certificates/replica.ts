@@ -24,7 +24,7 @@ export interface StoredRecord {
 }
 
 /** A write that applies only if the key is still at `modRevision`, which is 0 for a missing key. */
-export interface Change {
+export interface ConditionalWrite {
   readonly path: RecordPath;
   /** Undefined deletes the key. */
   readonly content: RecordContent | undefined;
@@ -47,7 +47,7 @@ const findEnd = ({ current, retired }: Register<unknown>): number =>
 /** Merging a record with itself gives its canonical form. */
 const serialize = (record: GroupRecord): string => JSON.stringify(mergeRecords(record, record));
 
-export class Replica {
+export class CertificateReplica {
   readonly #stored = new Map<RecordPath, StoredRecord>();
   readonly #kept = new Map<RecordPath, GroupRecord>();
   /** The kept records that the store lacks, or has in an earlier state. */
@@ -80,7 +80,7 @@ export class Replica {
   }
 
   /** Keeps a committed change even if the store loses it before the watch has delivered it. */
-  noteCommitted({ path, content }: Change): void {
+  noteCommitted({ path, content }: ConditionalWrite): void {
     if (content !== undefined && isReplicated(path)) this.#keep({ path, content } as GroupRecord);
   }
 
@@ -103,7 +103,10 @@ export class Replica {
   }
 
   /** The caller must check that the record is readable. */
-  prepare<Kind extends RecordKind>(path: RecordPath<Kind>, content: RecordContents[Kind] | undefined): Change {
+  prepare<Kind extends RecordKind>(
+    path: RecordPath<Kind>,
+    content: RecordContents[Kind] | undefined,
+  ): ConditionalWrite {
     return { path, content, modRevision: this.getRevision(path) };
   }
 
@@ -135,7 +138,7 @@ export class Replica {
   }
 
   /** The writes that bring the store up to date. */
-  listRepairs(): Change[] {
+  listRepairs(): ConditionalWrite[] {
     const writes = [...this.#lagging].filter((path) => !this.#expired.has(path));
     const deletions = [...this.#expired].filter(
       ([path, { modRevision }]) =>

@@ -8,7 +8,7 @@ import { isWildcard, toWildcard } from '../../../model/routes/route.ts';
 import type { CertificateCheck } from '../certificates/certificate-screen.ts';
 import type { CertificateStore } from '../certificates/certificate-store.ts';
 import { type HttpsSettings, LETS_ENCRYPT_STAGING } from '../certificates/settings.ts';
-import type { Candidate } from '../issuer/candidate.ts';
+import type { IssuerCandidate } from '../issuer/candidate.ts';
 import { isOrderable, type Obstacle } from '../issuer/view.ts';
 import { ANY_CERTIFICATE, HandshakeProbe, identifyLeaf } from '../probing/handshake-probe.ts';
 import { describeProblem, type HostFacts, judgeHost, mergeEntries } from './entries.ts';
@@ -40,7 +40,7 @@ export interface Surroundings {
   /** Each routed host or wildcard, and whether it has instances. */
   readonly hosts: ReadonlyMap<string, boolean>;
   readonly proxy: ServingProxy | undefined;
-  readonly candidate: Candidate | undefined;
+  readonly candidate: IssuerCandidate | undefined;
   /** Those that are not about one host. */
   readonly problems: readonly string[];
 }
@@ -139,7 +139,7 @@ export class CertificateMonitor {
     host: string,
     provider: HostFacts['provider'],
     probeFailure: string | undefined,
-    candidate: Candidate | undefined,
+    candidate: IssuerCandidate | undefined,
   ): Obstacle | undefined {
     if (provider === 'acme') {
       if (performance.now() - this.#waitingSince.get(host)! < PENDING_MS_MAX) return undefined;

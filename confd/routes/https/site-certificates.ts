@@ -11,10 +11,10 @@ import { REPORTED_ITEMS_MAX, type RoutingReport } from '../../../model/routing-r
 import type { SecretKeyFile } from '../../keys/secret-key-file.ts';
 import { CertificateStore } from '../certificates/certificate-store.ts';
 import { CertificateGroup } from '../certificates/group.ts';
-import { Replica } from '../certificates/replica.ts';
+import { CertificateReplica } from '../certificates/replica.ts';
 import { ReplicaFiles } from '../certificates/replica-files.ts';
 import type { HttpsSettings } from '../certificates/settings.ts';
-import { Candidate } from '../issuer/candidate.ts';
+import { IssuerCandidate } from '../issuer/candidate.ts';
 import type { RoutedHost } from '../issuer/view.ts';
 import { CertificateMonitor, type ServingProxy } from './monitor.ts';
 
@@ -52,7 +52,7 @@ export interface Challenge {
   readonly thumbprint: string;
 }
 
-export interface CertificateStatus {
+export interface SiteCertificateReport {
   readonly entries: readonly CertificateEntry[];
   readonly problems: readonly string[];
 }
@@ -67,9 +67,9 @@ export class SiteCertificates {
   readonly #monitor: CertificateMonitor;
   readonly #scanner = new ScheduledTask(() => this.#rescan(), { unref: true });
   readonly #reviewer = new ScheduledTask(() => this.#review(), { unref: true });
-  #replica: Replica | undefined;
+  #replica: CertificateReplica | undefined;
   #group: CertificateGroup | undefined;
-  #candidate: Candidate | undefined;
+  #candidate: IssuerCandidate | undefined;
   #proxy: ServingProxy | undefined;
   /** The service of each routed host, or '' if the host has no instances. Undefined until the routes are known. */
   #services: ReadonlyMap<string, string> | undefined;
@@ -100,7 +100,7 @@ export class SiteCertificates {
     return this.#settings.acme && { domains: this.#settings.acme.domains, thumbprint: this.#thumbprint };
   }
 
-  get status(): CertificateStatus {
+  get status(): SiteCertificateReport {
     return this.#monitor;
   }
 
@@ -122,7 +122,7 @@ export class SiteCertificates {
   async start(): Promise<void> {
     const { sharing, isPreview = false, isOneTime = false } = this.#options;
     const [saved] = await Promise.all([this.#files.load(), this.store.load()]);
-    const replica = new Replica(saved, (path, record) => isPreview || this.#files.save(path, record));
+    const replica = new CertificateReplica(saved, (path, record) => isPreview || this.#files.save(path, record));
     this.#replica = replica;
     if (sharing !== undefined) {
       const isReadOnly = isPreview || isOneTime;
@@ -130,7 +130,7 @@ export class SiteCertificates {
       this.#group = new CertificateGroup(this.#settings.group, replica, { ...sharing, isReadOnly, onChange });
       await this.#group.start();
       if (!isReadOnly)
-        this.#candidate = new Candidate({
+        this.#candidate = new IssuerCandidate({
           ...sharing,
           settings: this.#settings.acme,
           group: this.#group,

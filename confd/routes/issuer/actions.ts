@@ -1,10 +1,10 @@
 /** What the issuer asks its driver to do, and what it learns in return. */
 import type { AcmeError, Order, RenewalWindow } from '../../../lib/acme/authority.ts';
 import type { Certificate } from '../../../lib/certificates/certificate.ts';
-import type { Change } from '../certificates/replica.ts';
+import type { ConditionalWrite } from '../certificates/replica.ts';
 
 /** What the issuer knows about an open order, beyond its record. A new issuer starts without it, and polls. */
-export type Progress =
+export type OrderProgress =
   /** The tokens are spent, so this issuer may create the order. */
   | { readonly kind: 'reserved' }
   | { readonly kind: 'polled'; readonly order: Order }
@@ -23,7 +23,7 @@ export type OrderCall = { readonly host: string; readonly orderId: string } & (
 export interface Save {
   readonly kind: 'save';
   readonly host?: string;
-  readonly changes: readonly Change[];
+  readonly changes: readonly ConditionalWrite[];
   /** Logged if the changes are committed. */
   readonly event?: { readonly isFailure: boolean; readonly message: string; readonly fields: object };
 }
@@ -38,14 +38,14 @@ export type Action =
   | { readonly kind: 'advise'; readonly host: string; readonly versionId: string; readonly pem: string };
 
 /** A number is the time at which to decide again. */
-export type Step = Action | number;
+export type IssuerStep = Action | number;
 
 /** Each action sets the fields that apply to it. */
-export interface Result {
+export interface ActionResult {
   readonly error?: AcmeError;
   readonly isCommitted?: boolean;
   readonly checkFailure?: string | undefined;
   readonly window?: RenewalWindow | undefined;
-  readonly progress?: Progress;
+  readonly progress?: OrderProgress;
   readonly retryAfterMs?: number | undefined;
 }

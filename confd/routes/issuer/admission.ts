@@ -5,7 +5,7 @@
 import { LIMITS_PATH } from '../../../model/certificates/record-keys.ts';
 import type { OrderRecord } from '../../../model/certificates/records.ts';
 import { isFairShare } from './budget.ts';
-import type { HostState } from './host-state.ts';
+import type { HostIssuance } from './host-state.ts';
 import { listIssuanceLimits, type OpenHost } from './order.ts';
 import type { Round } from './round.ts';
 import { describeUnready } from './view.ts';
@@ -16,7 +16,7 @@ export const OPEN_ORDERS_MAX = 50;
 const ORDER_LIMITS = ['orders', 'failures'] as const;
 
 export interface Applicant {
-  readonly state: HostState;
+  readonly state: HostIssuance;
   readonly record: OrderRecord;
   /** Undefined for a host that has no certificate. */
   readonly overdueMs: number | undefined;
@@ -25,7 +25,7 @@ export interface Applicant {
 /** Returns a random ID and a new private key. */
 export type CreateSecrets = () => { readonly id: string; readonly key: string };
 
-export class Admission {
+export class OrderAdmission {
   readonly #createSecrets: CreateSecrets;
   /** The service whose turn was longest ago has the lowest number. */
   readonly #turns = new Map<string, number>();
@@ -39,7 +39,7 @@ export class Admission {
   admit(round: Round, applicants: readonly Applicant[], open: readonly OpenHost[], mayReserve: boolean): void {
     for (const { state, order } of open)
       if (!order.isCounted) round.budget.claim(listIssuanceLimits(round, state), state);
-    const hasRoom = ({ service }: HostState): boolean =>
+    const hasRoom = ({ service }: HostIssuance): boolean =>
       isFairShare(open.filter(({ state }) => state.service === service).length, OPEN_ORDERS_MAX - open.length);
     for (const applicant of this.#prioritize(applicants)) {
       const { state } = applicant;

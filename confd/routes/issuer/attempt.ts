@@ -1,22 +1,22 @@
 /** What this issuer has learned about an open order beyond its record, and when it may ask the CA again. */
 import { DAY_MS } from '../../../model/certificates/validity.ts';
-import type { OrderCall, Progress, Result } from './actions.ts';
-import type { Timing } from './timing.ts';
+import type { ActionResult, OrderCall, OrderProgress } from './actions.ts';
+import type { IssuerTiming } from './timing.ts';
 
 export class Attempt {
   readonly orderId: string;
-  #progress: Progress | undefined;
+  #progress: OrderProgress | undefined;
   #notBeforeMs = 0;
   #failure: { readonly count: number; readonly reason: string } | undefined;
   /** Counts only the pauses between calls, so that an outage or a change of issuer makes no order time out. */
   #waitedMs = 0;
 
-  constructor(orderId: string, progress?: Progress) {
+  constructor(orderId: string, progress?: OrderProgress) {
     this.orderId = orderId;
     this.#progress = progress;
   }
 
-  get progress(): Progress | undefined {
+  get progress(): OrderProgress | undefined {
     return this.#progress;
   }
 
@@ -29,7 +29,7 @@ export class Attempt {
     return this.#failure?.reason;
   }
 
-  record({ kind }: OrderCall, result: Result, nowMs: number, timing: Timing): void {
+  record({ kind }: OrderCall, result: ActionResult, nowMs: number, timing: IssuerTiming): void {
     const { error, progress } = result;
     const retryAfterMs = (error ?? result).retryAfterMs ?? 0;
     const hasTimedOut = this.#waitedMs >= timing.orderMs;
@@ -55,7 +55,7 @@ export class Attempt {
   }
 }
 
-function isLeftToAuthority(kind: OrderCall['kind'], progress: Progress | undefined): boolean {
+function isLeftToAuthority(kind: OrderCall['kind'], progress: OrderProgress | undefined): boolean {
   if (progress?.kind !== 'polled') return kind === 'validate';
   const { status } = progress.order;
   return kind === 'finalize' ? status !== 'valid' && status !== 'invalid' : status === 'processing';

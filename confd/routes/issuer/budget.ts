@@ -17,14 +17,14 @@ export const isFairShare = (used: number, left: number): boolean => left >= 1 &&
 export const PAUSE_NAMES = ['calls', 'orders'] as const;
 export type PauseName = (typeof PAUSE_NAMES)[number];
 
-export interface Demand {
+export interface CertificateDemand {
   readonly host: string;
   /** From {@link findRegisteredDomain}. */
   readonly domain: string;
   readonly service: string;
 }
 
-export interface Shortage {
+interface Shortage {
   readonly limit: LimitName;
   readonly untilMs: number;
 }
@@ -43,7 +43,7 @@ interface Bucket {
   readonly parts: Map<string, Bucket>;
 }
 
-export class Budget {
+export class IssuanceBudget {
   readonly #state: LimitState;
   readonly #settings: Pick<AcmeSettings, 'directory' | 'limits'>;
   readonly #nowMs: number;
@@ -57,7 +57,7 @@ export class Budget {
   }
 
   /** Returns the first limit among `names` that has no token for the demand. */
-  findShortage(names: readonly LimitName[], demand: Demand): Shortage | undefined {
+  findShortage(names: readonly LimitName[], demand: CertificateDemand): Shortage | undefined {
     for (const name of names) {
       const [bucket, part] = this.#listBuckets(name, demand);
       if (bucket === undefined) continue;
@@ -74,12 +74,12 @@ export class Budget {
   }
 
   /** Sets aside one token for each limit, which {@link findShortage} then treats as spent. */
-  claim(names: readonly LimitName[], demand: Demand): void {
+  claim(names: readonly LimitName[], demand: CertificateDemand): void {
     for (const name of names) for (const bucket of this.#listBuckets(name, demand)) bucket.used++;
   }
 
   /** Returns the state after taking one token for each limit. */
-  spend(names: readonly LimitName[], demand: Demand): LimitState {
+  spend(names: readonly LimitName[], demand: CertificateDemand): LimitState {
     const buckets = names.flatMap((name) => this.#listBuckets(name, demand));
     return this.#merge(
       Object.fromEntries(buckets.map(({ key, fullAtMs, intervalMs }) => [key, fullAtMs + intervalMs])),
@@ -100,7 +100,7 @@ export class Budget {
   }
 
   /** The CA's bucket, followed by the service's part of it if several hosts share it. Empty if the limit is not set. */
-  #listBuckets(name: LimitName, { host, domain, service }: Demand): Bucket[] {
+  #listBuckets(name: LimitName, { host, domain, service }: CertificateDemand): Bucket[] {
     const limit = this.#settings.limits[name];
     if (limit === undefined) return [];
     const subject = name === 'orders' ? '' : name === 'domain' ? domain : host;

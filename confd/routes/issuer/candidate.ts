@@ -9,7 +9,7 @@ import { isTransient } from '../../../core/errors.ts';
 import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { ACCOUNT_PATH, isPathOf, type RecordPath } from '../../../model/certificates/record-keys.ts';
-import type { Account, Member } from '../../../model/certificates/records.ts';
+import type { Account, CertificateGroupMember } from '../../../model/certificates/records.ts';
 import { replaceValue } from '../../../model/certificates/register.ts';
 import { decodeName } from '../../../model/renderer-report.ts';
 import { REPORTED_ITEMS_MAX } from '../../../model/routing-report.ts';
@@ -39,15 +39,15 @@ export interface CandidateDeps {
   answersChallenge(host: string): boolean;
 }
 
-type ListedMember = Member & { readonly path: RecordPath };
+type ListedMember = CertificateGroupMember & { readonly path: RecordPath };
 
-export class Candidate {
+export class IssuerCandidate {
   readonly #deps: CandidateDeps;
   readonly #reviewer = new ScheduledTask(() => this.#review(), { unref: true });
   #memberKey: MemberKey | undefined;
   #voteKey: MemberKey | undefined;
   /** This renderer's record, and the hosts behind its digest. */
-  #own: { readonly member: Member; readonly hosts: IssuerView['hosts'] } | undefined;
+  #own: { readonly member: CertificateGroupMember; readonly hosts: IssuerView['hosts'] } | undefined;
   /** Oldest first. */
   #members: readonly ListedMember[] = [];
   #elected: ListedMember | undefined;
@@ -63,7 +63,7 @@ export class Candidate {
   }
 
   /** The member that issues, or is about to. */
-  get elected(): Member | undefined {
+  get elected(): CertificateGroupMember | undefined {
     return this.#elected;
   }
 
@@ -146,7 +146,7 @@ export class Candidate {
     return isReadable() ? replica.read(ACCOUNT_PATH)?.current : undefined;
   }
 
-  #describe({ thumbprint }: Account, hosts: IssuerView['hosts']): Member {
+  #describe({ thumbprint }: Account, hosts: IssuerView['hosts']): CertificateGroupMember {
     const { settings, node } = this.#deps;
     if (settings === undefined) return { node, digest: '' };
     const orderable = [...hosts.keys()].filter((host) => isOrderable(host, settings.domains)).sort();
@@ -171,7 +171,7 @@ export class Candidate {
   }
 
   /** A key rotation makes the vote of a stopped node unreadable, which must not change the group's CA. */
-  #listVotes(incumbent: string | undefined): Member[] {
+  #listVotes(incumbent: string | undefined): CertificateGroupMember[] {
     const { replica } = this.#deps.group;
     return [...replica.stored.keys()].flatMap((path) => {
       if (!isPathOf(path, 'members') || !path.startsWith(VOTES_PATH)) return [];
@@ -188,7 +188,7 @@ export class Candidate {
   }
 
   #listUnready(host: string): string[] {
-    const isReady = ({ digest, unconfirmed }: Member): boolean =>
+    const isReady = ({ digest, unconfirmed }: CertificateGroupMember): boolean =>
       digest === this.#own?.member.digest && this.#own.hosts.has(host) && unconfirmed?.includes(host) === false;
     return [...new Set(this.#members.filter((member) => !isReady(member)).map(({ node }) => node))];
   }

@@ -4,7 +4,7 @@ import { DAY_MS } from '../../../model/certificates/validity.ts';
 import type { Action } from './actions.ts';
 import type { PauseName } from './budget.ts';
 import type { Round } from './round.ts';
-import type { Timing } from './timing.ts';
+import type { IssuerTiming } from './timing.ts';
 
 /** The directory and the CA's clock are read this often. */
 const CONNECTION_MS = 6 * 3_600_000;
@@ -13,7 +13,7 @@ const ORDER_PAUSE_MS_MAX = 60_000;
 /** A single failure may be a lost packet. */
 const REPORTED_FAILURES_MIN = 3;
 
-export class Connection {
+export class AuthorityConnection {
   /** Until when the CA has asked this issuer not to call it. */
   readonly pauses: Record<PauseName, number> = { calls: 0, orders: 0 };
   #hasClock = false;
@@ -48,7 +48,7 @@ export class Connection {
     return this.#outage === undefined && !this.#isPaused(round, 'calls') && !this.#isPaused(round, 'orders');
   }
 
-  record({ kind }: Action, error: AcmeError | undefined, nowMs: number, timing: Timing): void {
+  record({ kind }: Action, error: AcmeError | undefined, nowMs: number, timing: IssuerTiming): void {
     const retryAfterMs = Math.min(error?.retryAfterMs ?? 0, DAY_MS);
     if (error !== undefined && (kind === 'connect' || error.kind === 'unavailable')) {
       if (retryAfterMs > 0) this.pauses.calls = Math.max(this.pauses.calls, nowMs + retryAfterMs);

@@ -3,8 +3,8 @@ import { AcmeError, type Authority, type Order } from '../../../lib/acme/authori
 import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import type { Certificate } from '../../../lib/certificates/certificate.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
-import type { Change } from '../certificates/replica.ts';
-import type { Action, Result, Save } from './actions.ts';
+import type { ConditionalWrite } from '../certificates/replica.ts';
+import type { Action, ActionResult, Save } from './actions.ts';
 import type { Issuer } from './issuer.ts';
 import type { IssuerView } from './view.ts';
 
@@ -18,7 +18,7 @@ export interface DriverDeps extends Omit<IssuerView, 'nowMs' | 'hosts'> {
   readonly log: Logger;
   readHosts(): IssuerView['hosts'];
   /** Never rejects. Resolves once the replica reflects the outcome. */
-  commit(changes: readonly Change[]): Promise<boolean>;
+  commit(changes: readonly ConditionalWrite[]): Promise<boolean>;
   /** Never rejects. Resolves with the reason if a test challenge fails. */
   check(host: string): Promise<string | undefined>;
   /** `text` is a chain and its key. Throws if they are unusable. */
@@ -67,7 +67,7 @@ export class IssuerDriver {
     this.wake();
   }
 
-  async #perform(action: Action): Promise<Result> {
+  async #perform(action: Action): Promise<ActionResult> {
     const { authority } = this.#deps;
     switch (action.kind) {
       case 'save':
@@ -95,7 +95,7 @@ export class IssuerDriver {
     }
   }
 
-  async #save({ changes, event }: Save): Promise<Result> {
+  async #save({ changes, event }: Save): Promise<ActionResult> {
     const isCommitted = await this.#deps.commit(changes);
     if (isCommitted && event !== undefined)
       this.#deps.log[event.isFailure ? 'warn' : 'info'](event.fields, event.message);
@@ -103,4 +103,7 @@ export class IssuerDriver {
   }
 }
 
-const toResult = (order: Order): Result => ({ progress: { kind: 'polled', order }, retryAfterMs: order.retryAfterMs });
+const toResult = (order: Order): ActionResult => ({
+  progress: { kind: 'polled', order },
+  retryAfterMs: order.retryAfterMs,
+});

@@ -1,5 +1,5 @@
 /** Chooses a group's issuer, such that one renderer with other flags cannot change the group's CA. */
-import type { Member, StoredCertificate } from '../../../model/certificates/records.ts';
+import type { CertificateGroupMember, StoredCertificate } from '../../../model/certificates/records.ts';
 import { compareCodeUnits, groupBy } from '../../../model/grouping.ts';
 import { LETS_ENCRYPT_STAGING } from '../certificates/settings.ts';
 
@@ -13,11 +13,11 @@ export function findIncumbent(certificates: Iterable<StoredCertificate>, nowMs: 
   return ordered[0]?.directory;
 }
 
-export interface Electorate<T extends Member = Member> {
+export interface Electorate<T extends CertificateGroupMember = CertificateGroupMember> {
   /** The running renderers, oldest first. */
   readonly members: readonly T[];
   /** One for each node, including those that have stopped within the last day. */
-  readonly votes: readonly Member[];
+  readonly votes: readonly CertificateGroupMember[];
   readonly incumbent: string | undefined;
 }
 
@@ -38,16 +38,16 @@ export function findObjection(
   return `the group's CA is ${incumbent} until it has been changed on ${listNodes(loyal)} too${remedy}`;
 }
 
-export function electIssuer<T extends Member>(electorate: Electorate<T>): T | undefined {
+export function electIssuer<T extends CertificateGroupMember>(electorate: Electorate<T>): T | undefined {
   return electorate.members.find(({ directory }) => directory && findObjection(directory, electorate) === undefined);
 }
 
-const listNodes = (members: readonly Member[]): string =>
+const listNodes = (members: readonly CertificateGroupMember[]): string =>
   [...new Set(members.map(({ node }) => node))].sort().slice(0, NAMED_NODES_MAX).join(', ');
 
 /** Returns undefined if all members have the same CA and domains. */
-export function describeDisagreement(members: readonly Member[]): string | undefined {
-  const describe = ({ directory, domains = [] }: Member): string =>
+export function describeDisagreement(members: readonly CertificateGroupMember[]): string | undefined {
+  const describe = ({ directory, domains = [] }: CertificateGroupMember): string =>
     directory === undefined ? 'no --acme-email' : `${directory} for ${domains.join()}`;
   const factions = [...groupBy(members, describe)].map(([settings, own]) => `${settings} on ${listNodes(own)}`);
   if (factions.length < 2) return undefined;

@@ -1,10 +1,10 @@
 /** What the issuer remembers about a host. It is lost with the issuer, at no cost to the limits. */
 import type { RecordPath } from '../../../model/certificates/record-keys.ts';
-import type { Action, Result } from './actions.ts';
+import type { Action, ActionResult } from './actions.ts';
 import { Attempt } from './attempt.ts';
-import { type Demand, findRegisteredDomain } from './budget.ts';
+import { type CertificateDemand, findRegisteredDomain } from './budget.ts';
 import { Renewal } from './renewal.ts';
-import type { Timing } from './timing.ts';
+import type { IssuerTiming } from './timing.ts';
 import type { Obstacle } from './view.ts';
 
 /** How long a passed test challenge counts. */
@@ -20,7 +20,7 @@ interface Check {
 
 const UNCHECKED: Check = { failures: 0, staleAtMs: 0 };
 
-export class HostState implements Demand {
+export class HostIssuance implements CertificateDemand {
   readonly host: string;
   readonly domain: string;
   readonly registerPath: RecordPath<'acme'>;
@@ -57,14 +57,14 @@ export class HostState implements Demand {
     this.waitingSinceMs = this.obstacle = undefined;
   }
 
-  record(action: Action, result: Result, nowMs: number, timing: Timing): void {
+  record(action: Action, result: ActionResult, nowMs: number, timing: IssuerTiming): void {
     if (action.kind === 'check') this.#recordCheck(result.checkFailure, nowMs, timing);
     else if (action.kind === 'advise') this.renewal.record(action.versionId, result, nowMs, timing);
     else if ('orderId' in action && action.orderId === this.#attempt?.orderId)
       this.#attempt.record(action, result, nowMs, timing);
   }
 
-  #recordCheck(reason: string | undefined, nowMs: number, timing: Timing): void {
+  #recordCheck(reason: string | undefined, nowMs: number, timing: IssuerTiming): void {
     const failures = this.check.failures + 1;
     const failure = `http://${this.host} does not reach these load balancers: ${reason}`;
     this.check =

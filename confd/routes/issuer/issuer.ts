@@ -9,22 +9,22 @@
  */
 import { LIMITS_PATH } from '../../../model/certificates/record-keys.ts';
 import { findOverdueTime, measureLifetime, type Validity } from '../../../model/certificates/validity.ts';
-import type { Replica } from '../certificates/replica.ts';
+import type { CertificateReplica } from '../certificates/replica.ts';
 import type { AcmeSettings } from '../certificates/settings.ts';
-import type { Action, Result } from './actions.ts';
-import { Admission, type Applicant, type CreateSecrets } from './admission.ts';
-import { Connection } from './connection.ts';
-import { HostState } from './host-state.ts';
+import type { Action, ActionResult } from './actions.ts';
+import { type Applicant, type CreateSecrets, OrderAdmission } from './admission.ts';
+import { AuthorityConnection } from './connection.ts';
+import { HostIssuance } from './host-state.ts';
 import { advanceOrders, isStarting, type OpenHost } from './order.ts';
 import { isCovered } from './renewal.ts';
 import { Round } from './round.ts';
-import { DEFAULT_LIFETIME_MS, Timing } from './timing.ts';
+import { DEFAULT_LIFETIME_MS, IssuerTiming } from './timing.ts';
 import { confirmExpiry, removeStaleRecords, savePauses } from './upkeep.ts';
 import { type IssuerView, isOrderable, type Obstacle } from './view.ts';
 
 export interface IssuerDeps {
   readonly settings: AcmeSettings;
-  readonly replica: Replica;
+  readonly replica: CertificateReplica;
   /** From 0 to 1, and constant for an account. */
   readonly phase: number;
   readonly createSecrets: CreateSecrets;
@@ -32,16 +32,16 @@ export interface IssuerDeps {
 
 export class Issuer {
   readonly #deps: IssuerDeps;
-  readonly #connection = new Connection();
-  readonly #admission: Admission;
-  readonly #hosts = new Map<string, HostState>();
+  readonly #connection = new AuthorityConnection();
+  readonly #admission: OrderAdmission;
+  readonly #hosts = new Map<string, HostIssuance>();
   readonly #running = new Set<Action>();
   #saveBackoff = { failures: 0, untilMs: 0 };
-  #timing = new Timing(DEFAULT_LIFETIME_MS);
+  #timing = new IssuerTiming(DEFAULT_LIFETIME_MS);
 
   constructor(deps: IssuerDeps) {
     this.#deps = deps;
-    this.#admission = new Admission(deps.createSecrets);
+    this.#admission = new OrderAdmission(deps.createSecrets);
   }
 
   /** Why no certificate can be ordered at all. */
@@ -60,7 +60,7 @@ export class Issuer {
 
   /** Call this again at `wakeAtMs`, after each result, and whenever the view or the replica changes. */
   decide(view: IssuerView): { readonly actions: readonly Action[]; readonly wakeAtMs: number } {
-    this.#timing = new Timing(findLatestLifetime(this.#deps));
+    this.#timing = new IssuerTiming(findLatestLifetime(this.#deps));
     const round = new Round(view, { ...this.#deps, timing: this.#timing, running: this.#running });
     if (round.waitsUntil(this.#saveBackoff.untilMs)) round.block('save');
     this.#connection.maintain(round);
@@ -78,7 +78,7 @@ export class Issuer {
     return round;
   }
 
-  record(action: Action, result: Result, nowMs: number): void {
+  record(action: Action, result: ActionResult, nowMs: number): void {
     this.#running.delete(action);
     this.#connection.record(action, result.error, nowMs, this.#timing);
     if (action.kind === 'save') {
@@ -123,7 +123,7 @@ export class Issuer {
     const { hosts } = round.view;
     for (const [host, { service }] of hosts) {
       if (!this.#hosts.has(host) && isOrderable(host, round.settings.domains))
-        this.#hosts.set(host, new HostState(host));
+        this.#hosts.set(host, new HostIssuance(host));
       const state = this.#hosts.get(host);
       if (state !== undefined) state.service = service;
     }

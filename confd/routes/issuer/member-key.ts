@@ -5,7 +5,7 @@ import type { EtcdClient } from '../../../client/kv/api.ts';
 import { ManagedKeys } from '../../../client/presence/kept-keys.ts';
 import type { DesiredKeys } from '../../../client/presence/lease-writer.ts';
 import type { RecordPath } from '../../../model/certificates/record-keys.ts';
-import type { Member } from '../../../model/certificates/records.ts';
+import type { CertificateGroupMember } from '../../../model/certificates/records.ts';
 
 /** Short enough for certificates that last only minutes. */
 const CANDIDACY_TTL_SECONDS = 10;
@@ -35,7 +35,7 @@ export class MemberKey extends ManagedKeys {
     return new MemberKey(client, prefix, `${VOTES_PATH}${encodeURIComponent(node)}`, VOTE_TTL_SECONDS);
   }
 
-  update(content: Member, cipher: RecordCipher): void {
+  update(content: CertificateGroupMember, cipher: RecordCipher): void {
     const text = JSON.stringify(content);
     if (text === this.#written?.text && cipher === this.#written.cipher) return;
     this.#written = { text, cipher, value: Buffer.from(cipher.encrypt({ path: this.path, content })) };

@@ -11,11 +11,11 @@ import type { OpenOrder, OrderRecord } from '../../../model/certificates/records
 import { knowsVersion, replaceValue } from '../../../model/certificates/register.ts';
 import { DAY_MS, measureLifetime } from '../../../model/certificates/validity.ts';
 import type { LimitName } from '../certificates/settings.ts';
-import type { Save, Step } from './actions.ts';
+import type { IssuerStep, Save } from './actions.ts';
 import type { Attempt } from './attempt.ts';
-import type { HostState } from './host-state.ts';
+import type { HostIssuance } from './host-state.ts';
 import type { Round } from './round.ts';
-import { RETRY_AFTER_MS_MAX, Timing } from './timing.ts';
+import { IssuerTiming, RETRY_AFTER_MS_MAX } from './timing.ts';
 import { describeUnready } from './view.ts';
 
 /** The Date header is truncated to seconds, and may come from another of the CA's servers. */
@@ -26,7 +26,7 @@ const RENEWAL_MS_MAX = 110 * DAY_MS;
 const COUNT_VALID_MS = 3 * 3_600_000;
 
 export interface OpenHost {
-  readonly state: HostState;
+  readonly state: HostIssuance;
   readonly record: OrderRecord;
   readonly order: OpenOrder;
   readonly attempt: Attempt;
@@ -35,7 +35,7 @@ export interface OpenHost {
 }
 
 /** Renewals are exempt from the limit per domain. */
-export function listIssuanceLimits(round: Round, state: HostState): LimitName[] {
+export function listIssuanceLimits(round: Round, state: HostIssuance): LimitName[] {
   const current = round.replica.read(state.registerPath)?.current;
   const isRenewal =
     current?.directory === round.settings.directory && round.nowMs < current.validFromMs + RENEWAL_MS_MAX;
@@ -63,7 +63,7 @@ export function advanceOrders(round: Round, open: readonly OpenHost[], mayCreate
 }
 
 /** What the CA has said is saved at once, whether or not the order can continue. */
-function saveOutcome(round: Round, entry: OpenHost): Step | undefined {
+function saveOutcome(round: Round, entry: OpenHost): IssuerStep | undefined {
   const { record, order, attempt } = entry;
   const { progress } = attempt;
   if (isObsolete(round, entry)) return saveRecord(round, entry, { ...record, order: undefined });
@@ -76,7 +76,7 @@ function saveOutcome(round: Round, entry: OpenHost): Step | undefined {
   return saveRecord(round, entry, { ...record, order: undefined });
 }
 
-function proceed(round: Round, entry: OpenHost): Step | undefined {
+function proceed(round: Round, entry: OpenHost): IssuerStep | undefined {
   const { state, record, order, attempt } = entry;
   const { progress } = attempt;
   const call = { host: state.host, orderId: order.id };
@@ -95,7 +95,7 @@ function isObsolete(round: Round, { state, order }: OpenHost): boolean {
   return order.baseId !== (register?.current?.id ?? '') || (register !== undefined && knowsVersion(register, order.id));
 }
 
-function followStatus(round: Round, entry: OpenHost, polled: Order): Step | undefined {
+function followStatus(round: Round, entry: OpenHost, polled: Order): IssuerStep | undefined {
   const { state, order } = entry;
   const call = { host: state.host, orderId: order.id };
   const { status, certificateUrl, error = 'the CA has rejected the order' } = polled;
@@ -108,7 +108,7 @@ function followStatus(round: Round, entry: OpenHost, polled: Order): Step | unde
 }
 
 /** Like the CA, counts only the certificates that are issued, so that failing hosts use up no weekly limit. */
-function count(round: Round, entry: OpenHost): Step | undefined {
+function count(round: Round, entry: OpenHost): IssuerStep | undefined {
   const { nowMs, replica, budget } = round;
   const { state, record, order } = entry;
   // Tokens are not spent on a call that cannot follow.
@@ -123,7 +123,7 @@ function count(round: Round, entry: OpenHost): Step | undefined {
   return { ...save, changes: [...save.changes, replica.prepare(LIMITS_PATH, budget.spend(limits, state))] };
 }
 
-function complete(round: Round, entry: OpenHost, certificate: Certificate): Step {
+function complete(round: Round, entry: OpenHost, certificate: Certificate): IssuerStep {
   const { nowMs, replica, timing } = round;
   const { directory } = round.settings;
   const { host } = entry.state;
@@ -133,7 +133,7 @@ function complete(round: Round, entry: OpenHost, certificate: Certificate): Step
   if (validFromMs > nowMs + CLOCK_TOLERANCE_MS) return validFromMs;
   const version = { ...certificate, directory, id: entry.order.id, rank: validToMs };
   const register = replaceValue(replica.read(entry.state.registerPath), version);
-  const retryAtMs = nowMs + new Timing(measureLifetime(certificate)).restMs;
+  const retryAtMs = nowMs + new IssuerTiming(measureLifetime(certificate)).restMs;
   const save = saveRecord(round, entry, { directory, failures: 0, retryAtMs });
   const fields = { host, expires: new Date(validToMs).toISOString() };
   return {

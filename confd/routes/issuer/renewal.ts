@@ -3,9 +3,9 @@ import type { RenewalWindow } from '../../../lib/acme/authority.ts';
 import type { StoredCertificate } from '../../../model/certificates/records.ts';
 import type { Version } from '../../../model/certificates/register.ts';
 import { findDueTime, type Validity } from '../../../model/certificates/validity.ts';
-import type { Result } from './actions.ts';
+import type { ActionResult } from './actions.ts';
 import type { Round } from './round.ts';
-import { chooseRenewalTime, type Timing } from './timing.ts';
+import { chooseRenewalTime, type IssuerTiming } from './timing.ts';
 
 /** Whether a certificate that Roster does not renew is in effect and not due. */
 export function isCovered(round: Round, external: readonly Validity[]): boolean {
@@ -36,7 +36,7 @@ export class Renewal {
     return this.#findAdvice(versionId)?.window?.certificateId;
   }
 
-  record(versionId: string, { window, error }: Result, nowMs: number, timing: Timing): void {
+  record(versionId: string, { window, error }: ActionResult, nowMs: number, timing: IssuerTiming): void {
     const staleAtMs = nowMs + timing.betweenAdvice((window ?? error)?.retryAfterMs);
     this.#advice = { versionId, window: error ? this.#findAdvice(versionId)?.window : window, staleAtMs };
   }

@@ -2,11 +2,11 @@
 import { NO_USAGE } from '../../../model/certificates/limit-state.ts';
 import { LIMITS_PATH, type RecordPath } from '../../../model/certificates/record-keys.ts';
 import type { OrderRecord } from '../../../model/certificates/records.ts';
-import type { Replica } from '../certificates/replica.ts';
+import type { CertificateReplica } from '../certificates/replica.ts';
 import type { AcmeSettings } from '../certificates/settings.ts';
-import type { Action, Step } from './actions.ts';
-import { Budget } from './budget.ts';
-import type { Timing } from './timing.ts';
+import type { Action, IssuerStep } from './actions.ts';
+import { IssuanceBudget } from './budget.ts';
+import type { IssuerTiming } from './timing.ts';
 import type { IssuerView } from './view.ts';
 
 /**
@@ -20,8 +20,8 @@ const toSlot = (action: Action): Slot => ('orderId' in action ? 'order' : action
 
 export interface RoundSources {
   readonly settings: AcmeSettings;
-  readonly replica: Replica;
-  readonly timing: Timing;
+  readonly replica: CertificateReplica;
+  readonly timing: IssuerTiming;
   readonly running: Iterable<Action>;
 }
 
@@ -29,9 +29,9 @@ export class Round {
   readonly view: IssuerView;
   readonly nowMs: number;
   readonly settings: AcmeSettings;
-  readonly replica: Replica;
-  readonly timing: Timing;
-  readonly budget: Budget;
+  readonly replica: CertificateReplica;
+  readonly timing: IssuerTiming;
+  readonly budget: IssuanceBudget;
   readonly actions: Action[] = [];
   wakeAtMs = Number.POSITIVE_INFINITY;
   readonly #free: Record<Slot, number> = { ...SLOTS };
@@ -44,12 +44,12 @@ export class Round {
     this.settings = settings;
     this.replica = replica;
     this.timing = timing;
-    this.budget = new Budget(replica.read(LIMITS_PATH) ?? NO_USAGE, settings, view.nowMs);
+    this.budget = new IssuanceBudget(replica.read(LIMITS_PATH) ?? NO_USAGE, settings, view.nowMs);
     for (const action of running) this.#occupy(action);
   }
 
   /** Starts the action if its host is idle and a slot is free. Otherwise, another action's result leads to a new round. */
-  take(step: Step | undefined): void {
+  take(step: IssuerStep | undefined): void {
     if (typeof step === 'number') this.waitsUntil(step);
     if (typeof step !== 'object' || !this.hasSlot(toSlot(step))) return;
     if (step.host !== undefined && this.#running.has(step.host)) return;

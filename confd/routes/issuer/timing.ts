@@ -22,7 +22,7 @@ const BATCHES_PER_LIFETIME = 50;
 const backOff = (firstMs: number, failures: number, maxMs: number): number =>
   Math.min(firstMs * 2 ** (failures - 1), maxMs);
 
-export class Timing {
+export class IssuerTiming {
   readonly #lifetimeMs: number;
 
   constructor(lifetimeMs: number) {

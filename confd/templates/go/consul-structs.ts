@@ -2,7 +2,7 @@
 
 import { GoList, GoMap, GoStruct, type GoValue } from '../../../lib/go-template/values.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
-import type { CheckView, ServiceView } from '../sources/catalog.ts';
+import type { ServiceView, TemplateCheck } from '../sources/catalog.ts';
 
 export const createStruct = (type: string, fields: Readonly<Record<string, GoValue>>): GoStruct =>
   new GoStruct(type, new Map(Object.entries(fields)));
@@ -24,7 +24,7 @@ export function toAddressMap(addresses: ServiceView['TaggedAddresses']): GoMap {
   return toMap(addresses, convert, convert({ Address: '', Port: 0 }));
 }
 
-export function toCheckStruct(check: CheckView): GoStruct {
+export function toCheckStruct(check: TemplateCheck): GoStruct {
   const texts = ['Node', 'CheckID', 'Name', 'Status', 'Notes', 'Output', 'ServiceID', 'ServiceName'] as const;
   return createStruct('*api.HealthCheck', {
     ...Object.fromEntries(texts.map((name) => [name, textToByteString(check[name])])),
@@ -57,7 +57,7 @@ const EMPTY_DEFINITION: Readonly<Record<string, GoValue>> = {
 };
 
 /** The definition is stored as it was registered. Like Go's decoder, this ignores the case of field names. */
-function toDefinitionStruct(definition: CheckView['Definition']): GoStruct {
+function toDefinitionStruct(definition: TemplateCheck['Definition']): GoStruct {
   const registered = new Map(Object.entries(definition).map(([name, value]) => [name.toLowerCase(), value]));
   const convert = (value: unknown, zero: GoValue): GoValue => {
     if (typeof value !== typeof zero || value === null) return zero;

@@ -2,19 +2,19 @@
 
 import { GoList, GoStruct } from '../../../lib/go-template/values.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
-import { readConsulId, type ServiceInstance, type ServiceSummary } from '../sources/services.ts';
+import { type InstanceView, readConsulId, type ServiceSummary } from '../sources/services.ts';
 import { createStruct, toAddressMap, toCheckStruct, toStringMap, toTags } from './consul-structs.ts';
 import { type FieldReaders, LazyFields } from './lazy-fields.ts';
 
 const TYPE = '*dependency.HealthService';
 
 /** Returning empty tags instead of failing could filter out every instance. */
-function requireDetails<T extends Pick<ServiceInstance, 'detailsError'>>(subject: T): T {
+function requireDetails<T extends Pick<InstanceView, 'detailsError'>>(subject: T): T {
   if (subject.detailsError !== undefined) throw subject.detailsError;
   return subject;
 }
 
-const FIELDS: FieldReaders<ServiceInstance> = {
+const FIELDS: FieldReaders<InstanceView> = {
   ID: ({ id }) => textToByteString(id),
   Name: ({ name }) => textToByteString(name),
   Node: ({ node }) => textToByteString(node),
@@ -44,7 +44,7 @@ const FIELDS: FieldReaders<ServiceInstance> = {
 /** Checks contain revisions, so printing them would reload a service whenever an instance is registered again. */
 const PRINTED_FIELDS = Object.keys(FIELDS).filter((name) => name !== 'Checks');
 
-const CONSUL_FIELDS: FieldReaders<ServiceInstance> = {
+const CONSUL_FIELDS: FieldReaders<InstanceView> = {
   ...FIELDS,
   ID: (instance) => textToByteString(readConsulId(instance)),
   Address: ({ entry }) => textToByteString(entry.readService().Address),
@@ -73,11 +73,11 @@ const PRINTED_CONSUL_FIELDS = [
 const PRINTED_ROSTER_FIELDS = ['IP', 'Protocol', 'Endpoint', 'Weight', 'Zone', 'Attrs', 'State', 'Held'];
 const PRINTED_DIALECT_FIELDS = [...PRINTED_CONSUL_FIELDS, ...PRINTED_ROSTER_FIELDS];
 
-export const toInstanceStruct = (instance: ServiceInstance): GoStruct =>
+export const toInstanceStruct = (instance: InstanceView): GoStruct =>
   new GoStruct(TYPE, new LazyFields(instance, FIELDS, PRINTED_FIELDS));
 
 /** Prints and encodes consul-template's fields in their order, followed by Roster's. */
-export const toConsulInstanceStruct = (instance: ServiceInstance): GoStruct =>
+export const toConsulInstanceStruct = (instance: InstanceView): GoStruct =>
   new GoStruct(TYPE, new LazyFields(instance, CONSUL_FIELDS, PRINTED_DIALECT_FIELDS));
 
 const SUMMARY_FIELDS: FieldReaders<ServiceSummary> = {

@@ -9,9 +9,9 @@ import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { compareText } from '../../../lib/text/go-path.ts';
 import {
   hasPort,
+  type InstanceView,
   readConsulId,
   type ServiceFilter,
-  type ServiceInstance,
   type ServiceQuery,
   type ServiceSource,
   splitAssignment,
@@ -49,8 +49,8 @@ function parseQuery(source: ServiceSource, [first, ...others]: readonly GoValue[
 
 function defineService(
   defaultState: string,
-  toStruct: (instance: ServiceInstance) => GoStruct,
-  arrange: (all: readonly ServiceInstance[]) => ServiceInstance[],
+  toStruct: (instance: InstanceView) => GoStruct,
+  arrange: (all: readonly InstanceView[]) => InstanceView[],
 ): RenderFunction {
   return {
     parameters: ['any'],

@@ -23,7 +23,7 @@ function describeMissingFunction(name: string): string | undefined {
 }
 
 /** Included templates, keyed by filename. */
-export type Includes = ReadonlyMap<string, GoTemplate>;
+type Includes = ReadonlyMap<string, GoTemplate>;
 
 export class GoTemplate {
   readonly #template: ExecutableTemplate<RenderContext>;

@@ -21,7 +21,7 @@ export interface ServiceView {
   readonly EnableTagOverride: boolean;
 }
 
-export interface CheckView {
+export interface TemplateCheck {
   readonly Node: string;
   readonly CheckID: string;
   readonly Name: string;
@@ -42,7 +42,7 @@ export interface CatalogEntry {
   readService(): ServiceView;
   readStatus(): string;
   readNode(): NodeView;
-  readChecks(): readonly CheckView[];
+  readChecks(): readonly TemplateCheck[];
 }
 
 export interface CatalogSource {

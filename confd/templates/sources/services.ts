@@ -3,7 +3,7 @@
 import { excerpt, GoCallError } from '../../../lib/go-template/errors.ts';
 import type { CatalogEntry, CatalogSource } from './catalog.ts';
 
-export interface ServiceInstance {
+export interface InstanceView {
   readonly id: string;
   readonly name: string;
   readonly node: string;
@@ -21,7 +21,7 @@ export interface ServiceInstance {
   readonly held: boolean;
   /** The original values, if the instance was registered in Consul's format. */
   readonly consul?:
-    | { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number }
+    | { readonly id: string; readonly meta: InstanceView['attrs']; readonly warningWeight: number }
     | undefined;
   readonly entry: CatalogEntry;
   /** Set if the tags, zone, attributes and protocol are unknown. A template that reads them fails with this error. */
@@ -46,7 +46,7 @@ export interface ServiceQuery {
 export interface ServiceSource {
   readonly catalog: CatalogSource;
   /** Sorted by ID. */
-  instances(query: ServiceQuery): readonly ServiceInstance[];
+  instances(query: ServiceQuery): readonly InstanceView[];
   /** Sorted by name. */
   summaries(): readonly ServiceSummary[];
   /** Whether {@link summaries} has returned this name in the current render. */
@@ -111,6 +111,6 @@ export function toTaggedQuery(
 }
 
 /** Proxies do not accept port 0, so one such instance would make the whole file invalid. */
-export const hasPort = ({ port }: ServiceInstance): boolean => port !== 0;
+export const hasPort = ({ port }: InstanceView): boolean => port !== 0;
 
-export const readConsulId = ({ consul, id }: ServiceInstance): string => consul?.id ?? id;
+export const readConsulId = ({ consul, id }: InstanceView): string => consul?.id ?? id;

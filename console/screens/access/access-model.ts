@@ -1,14 +1,14 @@
 /** The store's users and roles, and the API calls that modify them. */
 import { signal } from '@preact/signals';
-import { type Access, type Permission, type PermissionType, readAccess } from '../../store/access.ts';
+import { type PermissionType, type RangePermission, readAccess, type UsersAndRoles } from '../../store/access.ts';
 import { prefixEnd, toDisplayText } from '../../store/bytes.ts';
-import { type Call, PASSWORD_PLACEHOLDER } from '../../store/call-commands.ts';
+import { type GatewayCall, PASSWORD_PLACEHOLDER } from '../../store/call-commands.ts';
 import { rpc } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
 
 export const ROOT = 'root';
 
-export const access = signal<Access | undefined>(undefined);
+export const access = signal<UsersAndRoles | undefined>(undefined);
 export const failure = signal<unknown>(undefined);
 
 export async function refresh(): Promise<void> {
@@ -20,10 +20,10 @@ export async function refresh(): Promise<void> {
   }
 }
 
-const buildAuthCall = (path: string, request: object): Call => ({ path: `auth/${path}`, request });
+const buildAuthCall = (path: string, request: object): GatewayCall => ({ path: `auth/${path}`, request });
 
 /** Runs the calls sequentially, then reloads users and roles, even if a call fails. */
-export async function runCalls(calls: readonly Call[]): Promise<void> {
+export async function runCalls(calls: readonly GatewayCall[]): Promise<void> {
   try {
     for (const { path, request } of calls) await rpc(path, request);
   } finally {
@@ -32,23 +32,23 @@ export async function runCalls(calls: readonly Call[]): Promise<void> {
 }
 
 /** Replaces passwords with a placeholder in calls that will be copied. */
-export function redactPasswords(calls: readonly Call[]): readonly Call[] {
+export function redactPasswords(calls: readonly GatewayCall[]): readonly GatewayCall[] {
   return calls.map(({ path, request }) => ({
     path,
     request: 'password' in request ? { ...request, password: PASSWORD_PLACEHOLDER } : request,
   }));
 }
 
-export type User = Access['users'][number];
-export type Role = Access['roles'][number];
+export type ListedUser = UsersAndRoles['users'][number];
+export type ListedRole = UsersAndRoles['roles'][number];
 
 /** Returns the calls that give `user` these roles and, unless it is empty, this password. */
 export function buildUserCalls(
-  user: User | undefined,
+  user: ListedUser | undefined,
   name: string,
   password: string,
   roles: readonly string[],
-): readonly Call[] {
+): readonly GatewayCall[] {
   const currentRoles = user?.roles ?? [];
   return [
     ...(user === undefined ? [buildAuthCall('user/add', { name, password })] : []),
@@ -62,12 +62,12 @@ export function buildUserCalls(
 
 /** Returns the calls that give `role` these permissions. */
 export function buildRoleCalls(
-  role: Role | undefined,
+  role: ListedRole | undefined,
   name: string,
-  permissions: readonly Permission[],
-): readonly Call[] {
+  permissions: readonly RangePermission[],
+): readonly GatewayCall[] {
   const currentPermissions = role?.permissions ?? [];
-  const findByRange = (list: readonly Permission[], { key, end }: Permission) =>
+  const findByRange = (list: readonly RangePermission[], { key, end }: RangePermission) =>
     list.find((each) => each.key === key && each.end === end);
   return [
     ...(role === undefined ? [buildAuthCall('role/add', { name })] : []),
@@ -82,11 +82,11 @@ export function buildRoleCalls(
   ];
 }
 
-export const buildDeleteCall = (kind: 'user' | 'role', name: string): Call =>
+export const buildDeleteCall = (kind: 'user' | 'role', name: string): GatewayCall =>
   kind === 'user' ? buildAuthCall('user/delete', { name }) : buildAuthCall('role/delete', { role: name });
 
 /** Returns the calls that enable authentication. `password` is for the `root` user, if it does not exist yet. */
-export function buildEnableAuthCalls({ users, roles }: Access, password: string): readonly Call[] {
+export function buildEnableAuthCalls({ users, roles }: UsersAndRoles, password: string): readonly GatewayCall[] {
   const root = users.find(({ name }) => name === ROOT);
   return [
     ...(roles.some(({ name }) => name === ROOT) ? [] : [buildAuthCall('role/add', { name: ROOT })]),
@@ -99,7 +99,7 @@ export function buildEnableAuthCalls({ users, roles }: Access, password: string)
 export const DISABLE_AUTH_CALL = buildAuthCall('disable', {});
 
 /** Formats a permission's key range. A trailing slash denotes a prefix. */
-export function formatKeyRange({ key, end }: Pick<Permission, 'key' | 'end'>): string {
+export function formatKeyRange({ key, end }: Pick<RangePermission, 'key' | 'end'>): string {
   const name = toDisplayText(key);
   if (end === '') return key.endsWith('/') ? t('{name} (exact key)', { name }) : name;
   if (end === '\0') return key === '\0' || key === '' ? t('all keys') : t('all keys from {name} onward', { name });

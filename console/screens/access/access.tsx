@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { Path } from '../../components/name.tsx';
-import { type Access, findGrantingRole, type Permission } from '../../store/access.ts';
+import { findGrantingRole, type RangePermission, type UsersAndRoles } from '../../store/access.ts';
 import { fromText } from '../../store/bytes.ts';
 import { joinCallCommands } from '../../store/call-commands.ts';
 import { isRoot } from '../../store/permissions.ts';
@@ -16,13 +16,13 @@ import {
   DISABLE_AUTH_CALL,
   failure,
   formatKeyRange,
+  type ListedRole,
+  type ListedUser,
   PERMISSION_LABELS,
   ROOT,
-  type Role,
   redactPasswords,
   refresh,
   runCalls,
-  type User,
 } from './access-model.ts';
 import { RoleForm } from './role-form.tsx';
 import { Tokens } from './tokens.tsx';
@@ -58,14 +58,14 @@ export function Screen(): JSX.Element {
 }
 
 /** The built-in root role is neither listed nor counted. */
-function listCustomRoles({ roles }: Access): Role[] {
+function listCustomRoles({ roles }: UsersAndRoles): ListedRole[] {
   return roles.filter(({ name }) => name !== ROOT);
 }
 
 /** Maximum number of names listed in the headline. */
 const LISTED_NAMES_MAX = 3;
 
-function AuthStatus({ access: known }: { access: Access }): JSX.Element {
+function AuthStatus({ access: known }: { access: UsersAndRoles }): JSX.Element {
   const [isConfirming, setIsConfirming] = useState(false);
   const isAuthEnabled = session.value!.auth;
   const { users } = known;
@@ -107,7 +107,7 @@ function AuthStatus({ access: known }: { access: Access }): JSX.Element {
   );
 }
 
-function EnableAuthDialog({ access: known, onClose }: { access: Access; onClose: () => void }): JSX.Element {
+function EnableAuthDialog({ access: known, onClose }: { access: UsersAndRoles; onClose: () => void }): JSX.Element {
   const isNew = !known.users.some(({ name }) => name === ROOT);
   const calls = (form: FormData) => buildEnableAuthCalls(known, (form.get('password') as string | null) ?? '');
   return (
@@ -170,8 +170,8 @@ function Row({ name, onChange, children }: RowProps): JSX.Element {
   );
 }
 
-function Users({ access: { users } }: { access: Access }): JSX.Element {
-  const [open, setOpen] = useState<User | 'new'>();
+function Users({ access: { users } }: { access: UsersAndRoles }): JSX.Element {
+  const [open, setOpen] = useState<ListedUser | 'new'>();
   return (
     <section class="part" aria-label={t('Users')}>
       <div class="top">
@@ -198,8 +198,8 @@ function Users({ access: { users } }: { access: Access }): JSX.Element {
   );
 }
 
-function Roles({ access: known }: { access: Access }): JSX.Element {
-  const [open, setOpen] = useState<Role | 'new'>();
+function Roles({ access: known }: { access: UsersAndRoles }): JSX.Element {
+  const [open, setOpen] = useState<ListedRole | 'new'>();
   const shownRoles = listCustomRoles(known);
   return (
     <section class="part" aria-label={t('Roles')}>
@@ -227,7 +227,7 @@ function Roles({ access: known }: { access: Access }): JSX.Element {
   );
 }
 
-function PermissionList({ permissions }: { permissions: readonly Permission[] }): JSX.Element {
+function PermissionList({ permissions }: { permissions: readonly RangePermission[] }): JSX.Element {
   if (permissions.length === 0) return <span class="soft">{t('No permissions')}</span>;
   return (
     <>
@@ -243,7 +243,7 @@ function PermissionList({ permissions }: { permissions: readonly Permission[] })
   );
 }
 
-function PermissionChecker({ access: known }: { access: Access }): JSX.Element | null {
+function PermissionChecker({ access: known }: { access: UsersAndRoles }): JSX.Element | null {
   const [key, setKey] = useState('');
   if (known.users.length === 0) return null;
   const formatAllowedUsers = (right: 'READ' | 'WRITE') => {

@@ -3,15 +3,15 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { Path } from '../../components/name.tsx';
-import { keyRange, type Permission, type PermissionType, prefixRange } from '../../store/access.ts';
+import { keyRange, type PermissionType, prefixRange, type RangePermission } from '../../store/access.ts';
 import { joinCallCommands } from '../../store/call-commands.ts';
 import { t } from '../../text/text.ts';
-import { buildRoleCalls, formatKeyRange, PERMISSION_LABELS, type Role, runCalls } from './access-model.ts';
+import { buildRoleCalls, formatKeyRange, type ListedRole, PERMISSION_LABELS, runCalls } from './access-model.ts';
 import { DeleteDialog } from './user-form.tsx';
 
 export interface RoleFormProps {
   /** Undefined when creating a role. */
-  readonly role: Role | undefined;
+  readonly role: ListedRole | undefined;
   readonly onClose: () => void;
 }
 
@@ -94,7 +94,7 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
  * Reads the permission in the form's last row, if any. Accepts a trailing `*`, which is how rosterctl users write a
  * prefix.
  */
-function readNewPermission(form: FormData, existing: readonly Permission[]): readonly Permission[] {
+function readNewPermission(form: FormData, existing: readonly RangePermission[]): readonly RangePermission[] {
   const text = form.get('keys') as string;
   if (text === '') return [];
   const range = form.get('extent') === 'key' ? keyRange(text) : prefixRange(text.replace(/\*$/, ''));

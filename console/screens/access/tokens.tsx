@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { formatLastUse, RecordTable } from '../../components/record-table.tsx';
 import { escapeInvisible } from '../../store/bytes.ts';
-import { type Token, useCredentials } from '../../store/credentials.ts';
+import { type ListedToken, useCredentials } from '../../store/credentials.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
 
@@ -31,7 +31,7 @@ export function Tokens(): JSX.Element {
   );
 }
 
-function formatExpiry({ state, expires }: Token): JSX.Element | string {
+function formatExpiry({ state, expires }: ListedToken): JSX.Element | string {
   if (state !== 'active') return <span class="warn">{state === 'revoked' ? t('Revoked') : t('Expired')}</span>;
   return expires === null ? t('Never') : formatDayAndTime(expires);
 }

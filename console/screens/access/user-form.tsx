@@ -10,15 +10,15 @@ import {
   buildDeleteCall,
   buildUserCalls,
   failure,
+  type ListedUser,
   ROOT,
   redactPasswords,
   runCalls,
-  type User,
 } from './access-model.ts';
 
 export interface UserFormProps {
   /** Undefined when creating a user. */
-  readonly user: User | undefined;
+  readonly user: ListedUser | undefined;
   readonly onClose: () => void;
 }
 

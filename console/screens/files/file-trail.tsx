@@ -3,19 +3,19 @@
  * both.
  */
 import type { JSX } from 'preact';
-import { type Step, Trail } from '../../components/trail.tsx';
+import { Trail, type TrailStep } from '../../components/trail.tsx';
 import { findCause, findFailedService } from '../../fleet/causes.ts';
 import { getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
-import { formatAuthorName, type Problem, problems } from '../../fleet/problems.ts';
+import { type FleetProblem, formatAuthorName, problems } from '../../fleet/problems.ts';
 import { toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 
-export function FileTrail({ file, problem }: { file: RenderedFile; problem: Problem }): JSX.Element | null {
+export function FileTrail({ file, problem }: { file: RenderedFile; problem: FleetProblem }): JSX.Element | null {
   const { since, program } = file;
   const change = findCause(problem)?.change;
   const service = findServiceProblem(file);
-  const steps: Step[] = [];
+  const steps: TrailStep[] = [];
   if (change?.time !== undefined) {
     const key = toDisplayText(change.key);
     const values = { who: formatAuthorName(change.author), key: key.slice(key.lastIndexOf('/') + 1) };
@@ -31,7 +31,7 @@ export function FileTrail({ file, problem }: { file: RenderedFile; problem: Prob
 }
 
 /** Finds the service problem that caused the file to fail. */
-export function findServiceProblem(file: RenderedFile): Problem | undefined {
+export function findServiceProblem(file: RenderedFile): FleetProblem | undefined {
   const name = findFailedService(file)?.name;
   return problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);
 }

@@ -1,7 +1,7 @@
 /** Lets the user publish a save as a release of the key's configuration, and choose which instances get it first. */
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { type Instance, parseSelector } from '../../../model/releases/canary.ts';
+import { type CanaryCandidate, parseSelector } from '../../../model/releases/canary.ts';
 import { formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getNextRelease } from '../../../model/releases/state.ts';
@@ -81,7 +81,7 @@ export function AudiencePicker({ name, audience, onChange }: AudiencePickerProps
 }
 
 /** Lists individual instances, and labels shared by some but not all instances. */
-function listSelectors(instances: readonly Instance[]): [label: string, text: string][] {
+function listSelectors(instances: readonly CanaryCandidate[]): [label: string, text: string][] {
   const counts = new Map<string, number>();
   for (const { labels } of instances) {
     for (const [name, value] of Object.entries(labels)) {

@@ -1,6 +1,6 @@
 /** Compares a value with other values: setting by setting if all are structured documents, otherwise line by line. */
 import { parseSettings } from '../../components/document.ts';
-import type { Format } from '../../components/format.ts';
+import type { ValueFormat } from '../../components/format.ts';
 import { type Bytes, CONTROL_CHARACTERS, toText } from '../../store/bytes.ts';
 
 export interface SettingRow {
@@ -26,7 +26,7 @@ const CELL_LENGTH_MAX = 200;
 export function buildSettingTable(
   own: Bytes,
   others: readonly (Bytes | undefined)[],
-  format: Format,
+  format: ValueFormat,
 ): SettingTable | undefined {
   const documents = [own, ...others].map((value) =>
     value === undefined ? new Map<string, string>() : readSettings(value, format),
@@ -41,7 +41,7 @@ export function buildSettingTable(
 }
 
 /** Treats a short single-line value as one unnamed setting. */
-function readSettings(value: Bytes, format: Format): ReadonlyMap<string, string> | undefined {
+function readSettings(value: Bytes, format: ValueFormat): ReadonlyMap<string, string> | undefined {
   const text = toText(value);
   if (text === undefined || CONTROL_CHARACTERS.test(text)) return undefined;
   const line = text.replace(/\r?\n$/, '');

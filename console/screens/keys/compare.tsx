@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
 import { readField } from '../../components/form-fields.ts';
-import { type Format, findCommonFormat, toEditorText } from '../../components/format.ts';
+import { findCommonFormat, toEditorText, type ValueFormat } from '../../components/format.ts';
 import { Menu } from '../../components/menu.tsx';
 import { buildHref, navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
@@ -15,7 +15,7 @@ import { findSiblings, type Sibling } from '../../store/siblings.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
 import { buildSettingTable, type SettingTable } from './compare-model.ts';
-import type { OpenKey, Version } from './open-key.ts';
+import type { KeyVersion, OpenKey } from './open-key.ts';
 import { TimeField } from './time-field.tsx';
 
 /** A value to compare against. */
@@ -30,7 +30,7 @@ interface ComparisonTarget {
 export interface CompareProps {
   readonly open: OpenKey;
   readonly pair: Pair;
-  readonly format: Format;
+  readonly format: ValueFormat;
 }
 
 export function Compare({ open, pair, format }: CompareProps): JSX.Element {
@@ -109,7 +109,7 @@ interface PastValue {
   readonly pair: Pair | undefined;
 }
 
-const toPastValue = ({ change, pair }: Version): PastValue => ({
+const toPastValue = ({ change, pair }: KeyVersion): PastValue => ({
   title: change.time === undefined ? t('revision {n}', { n: change.revision }) : formatDayAndTime(change.time),
   pair,
 });
@@ -147,7 +147,7 @@ function usePair(key: Bytes | undefined): Pair | undefined | 'reading' {
 }
 
 /** Loads the earlier value as a draft, so that the user can review the changes before saving. */
-export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format: Format): void {
+export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format: ValueFormat): void {
   const value = pair?.value ?? '';
   const common = findCommonFormat(format, value);
   open.setDraft({
@@ -160,7 +160,7 @@ export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format
   navigate(buildHref('keys', open.key));
 }
 
-function copyTo({ key, own }: Sibling, base: Pair | undefined, { value }: Pair, format: Format): void {
+function copyTo({ key, own }: Sibling, base: Pair | undefined, { value }: Pair, format: ValueFormat): void {
   const common = findCommonFormat(format, value, base?.value ?? '');
   setDraft(key, {
     text: toEditorText(value, common),
@@ -302,7 +302,7 @@ function LineComparison({
   others,
   headers,
   format,
-}: ComparisonProps & { own: Pair; format: Format }): JSX.Element {
+}: ComparisonProps & { own: Pair; format: ValueFormat }): JSX.Element {
   return (
     <>
       {headers.map((head, i) => (
@@ -315,7 +315,7 @@ function LineComparison({
   );
 }
 
-function TargetDiff({ own, other, format }: { own: Pair; other: ComparisonTarget; format: Format }): JSX.Element {
+function TargetDiff({ own, other, format }: { own: Pair; other: ComparisonTarget; format: ValueFormat }): JSX.Element {
   const value = other.pair?.value ?? '';
   const common = findCommonFormat(format, own.value, value);
   const change = useDiff(toEditorText(value, common), toEditorText(own.value, common));

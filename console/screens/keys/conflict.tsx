@@ -1,18 +1,18 @@
 import type { JSX } from 'preact';
 import { mergeThreeWay } from '../../components/diff.ts';
 import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
-import { type Format, findCommonFormat, fromEditorText, toEditorText } from '../../components/format.ts';
-import type { Draft } from '../../store/drafts.ts';
+import { findCommonFormat, fromEditorText, toEditorText, type ValueFormat } from '../../components/format.ts';
+import type { EditorDraft } from '../../store/drafts.ts';
 import type { Pair } from '../../store/keys.ts';
 import { t } from '../../text/text.ts';
 import type { OpenKey } from './open-key.ts';
 
 export interface ConflictProps {
   readonly open: OpenKey;
-  readonly draft: Draft;
+  readonly draft: EditorDraft;
   /** The currently stored key-value pair, or undefined if the key was deleted. */
   readonly pair: Pair | undefined;
-  readonly format: Format;
+  readonly format: ValueFormat;
 }
 
 /**

@@ -5,7 +5,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { KeyName } from '../../components/name.tsx';
-import { type Change, readChanges } from '../../fleet/changes.ts';
+import { type RecordedChange, readChanges } from '../../fleet/changes.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { readableRanges } from '../../store/permissions.ts';
@@ -19,7 +19,7 @@ const SEARCHED_CHANGES_MAX = 20_000;
 const SHOWN_KEYS_MAX = 200;
 
 export function DeletedKeys({ chosen: selected }: { chosen: Bytes | undefined }): JSX.Element {
-  const [deleted, setDeleted] = useState<readonly Change[]>();
+  const [deleted, setDeleted] = useState<readonly RecordedChange[]>();
   const [error, setError] = useState<unknown>();
   const [includeAutomated, setIncludeAutomated] = useState(false);
   useEffect(() => {
@@ -74,16 +74,16 @@ export function DeletedKeys({ chosen: selected }: { chosen: Bytes | undefined })
   );
 }
 
-async function findDeletedKeys(shouldContinue: () => boolean): Promise<Change[]> {
+async function findDeletedKeys(shouldContinue: () => boolean): Promise<RecordedChange[]> {
   const prefixes = readableRanges.value.flatMap(({ prefix }) => prefix ?? []);
   const found = await Promise.all(prefixes.map((prefix) => findDeletedKeysUnder(prefix, shouldContinue)));
   return found.flat().sort((a, b) => b.revision - a.revision);
 }
 
 /** Returns the latest change to each deleted key under `prefix`. */
-async function findDeletedKeysUnder(prefix: Bytes, shouldContinue: () => boolean): Promise<Change[]> {
+async function findDeletedKeysUnder(prefix: Bytes, shouldContinue: () => boolean): Promise<RecordedChange[]> {
   const seen = new Set<Bytes>();
-  const found: Change[] = [];
+  const found: RecordedChange[] = [];
   let cursor = '';
   for (let searched = 0; searched < SEARCHED_CHANGES_MAX && shouldContinue(); searched += PAGE_SIZE) {
     const { changes, next } = await readChanges(prefix, { limit: PAGE_SIZE, cursor });

@@ -1,13 +1,13 @@
 /** A key's version history: author, time, reason and change summary. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { type Format, fromEditorText } from '../../components/format.ts';
+import { fromEditorText, type ValueFormat } from '../../components/format.ts';
 import { compareValues } from '../../fleet/compare-values.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { pluralize, t } from '../../text/text.ts';
-import { findVersionAt, type OpenKey, type Version } from './open-key.ts';
+import { findVersionAt, type KeyVersion, type OpenKey } from './open-key.ts';
 import { buildKeyUrl } from './tree-model.ts';
 
 /** Values above this size are not compared in the list. */
@@ -30,7 +30,10 @@ export function History({ open, shown: revision }: { open: OpenKey; shown: numbe
                 <b>{t('Draft')}</b>
                 <time>{t('Unsaved')}</time>
               </span>
-              <ChangeSummary before={draft.base?.value} after={fromEditorText(draft.text, draft.format as Format)} />
+              <ChangeSummary
+                before={draft.base?.value}
+                after={fromEditorText(draft.text, draft.format as ValueFormat)}
+              />
             </a>
           </li>
         )}
@@ -58,8 +61,8 @@ export function History({ open, shown: revision }: { open: OpenKey; shown: numbe
 
 interface EntryProps {
   readonly open: OpenKey;
-  readonly version: Version;
-  readonly older: Version | undefined;
+  readonly version: KeyVersion;
+  readonly older: KeyVersion | undefined;
   readonly isLatest: boolean;
   readonly isCurrent: boolean;
 }

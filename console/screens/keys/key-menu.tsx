@@ -4,9 +4,9 @@ import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyItems } from '../../components/copy-as.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
-import { type Format, fromEditorText } from '../../components/format.ts';
+import { fromEditorText, type ValueFormat } from '../../components/format.ts';
 import { Menu } from '../../components/menu.tsx';
-import type { Change } from '../../fleet/changes.ts';
+import type { RecordedChange } from '../../fleet/changes.ts';
 import { toDisplayText } from '../../store/bytes.ts';
 import { type Commands, formatDeleteCommands, formatReadCommands, formatSaveCommands } from '../../store/commands.ts';
 import type { Pair } from '../../store/keys.ts';
@@ -68,7 +68,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
   );
 }
 
-function KeyMetadata({ pair, change }: { pair: Pair; change: Change | undefined }): JSX.Element {
+function KeyMetadata({ pair, change }: { pair: Pair; change: RecordedChange | undefined }): JSX.Element {
   const { author = '', claimed = false, token, time } = change ?? {};
   const facts: [string, string][] = [
     ...(author === ''
@@ -97,7 +97,7 @@ function KeyMetadata({ pair, change }: { pair: Pair; change: Change | undefined 
 /** Returns the commands that save the draft if there is one, or that read the key otherwise. */
 function buildKeyCommands(open: OpenKey, modRevision: number, revision: number): Commands {
   const draft = open.draft.value;
-  const value = draft === undefined ? undefined : fromEditorText(draft.text, draft.format as Format);
+  const value = draft === undefined ? undefined : fromEditorText(draft.text, draft.format as ValueFormat);
   return value === undefined || revision > 0
     ? formatReadCommands(open.key, revision)
     : formatSaveCommands(open.key, value, modRevision);

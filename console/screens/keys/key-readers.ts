@@ -4,7 +4,7 @@ import { readsPrefix } from '../../fleet/file-details.ts';
 import { files, followFiles, type RenderedFile } from '../../fleet/files.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
 import { watchRecords } from '../../fleet/records.ts';
-import { type Service, services, watchServices } from '../../fleet/services.ts';
+import { type FleetService, services, watchServices } from '../../fleet/services.ts';
 import { type Bytes, toText } from '../../store/bytes.ts';
 import { language } from '../../text/text.ts';
 
@@ -17,7 +17,7 @@ export function useDependentFiles(key: Bytes): readonly RenderedFile[] {
   );
 }
 
-export function useDependentServices(key: Bytes): readonly Service[] {
+export function useDependentServices(key: Bytes): readonly FleetService[] {
   useEffect(() => {
     const stops = [watchRecords(), watchServices()];
     return () => {

@@ -3,14 +3,14 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { parseTime } from '../../../model/fleet/instance-status.ts';
 import { Icon } from '../../components/icon.tsx';
-import { type Step, Trail } from '../../components/trail.tsx';
+import { Trail, type TrailStep } from '../../components/trail.tsx';
 import { findCause } from '../../fleet/causes.ts';
-import type { Change } from '../../fleet/changes.ts';
+import type { RecordedChange } from '../../fleet/changes.ts';
 import { type Effect, type Effects, findEffects, isConfirmed, isReloaded } from '../../fleet/effects.ts';
 import { followFiles, getFileName } from '../../fleet/files.ts';
 import { LazyUndo } from '../../fleet/lazy-undo.tsx';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
-import type { Service } from '../../fleet/services.ts';
+import type { FleetService } from '../../fleet/services.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatTime as clock, t } from '../../text/text.ts';
@@ -37,7 +37,7 @@ export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
   );
 }
 
-function buildSteps(change: Change, services: readonly Service[]): Step[] {
+function buildSteps(change: RecordedChange, services: readonly FleetService[]): TrailStep[] {
   const { author, time, type, revision } = change;
   const authorName = formatAuthorName(author);
   const saved =
@@ -61,13 +61,13 @@ function formatStepTime(ms: number): string {
   return new Date(ms).toDateString() === new Date().toDateString() ? clock(ms) : formatDayAndTime(ms);
 }
 
-function buildFileSteps({ failed, written }: Effects): Step[] {
+function buildFileSteps({ failed, written }: Effects): TrailStep[] {
   const reloaded = written.filter(isReloaded);
   const last = (effects: readonly Effect[], field: 'writtenAt' | 'reloadedAt') =>
     formatStepTime(Math.max(...effects.map(({ report }) => parseTime(report[field]) ?? 0)));
   const hosts = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => file.host));
   const names = (effects: readonly Effect[]) => formatUniqueList(effects.map(({ file }) => getFileName(file)));
-  const steps: Step[] = [];
+  const steps: TrailStep[] = [];
   if (written.length > 0) {
     steps.push({
       title: t('{file} updated', { file: names(written) }),
@@ -95,7 +95,7 @@ function buildFileSteps({ failed, written }: Effects): Step[] {
 }
 
 /** Omits a service that is unhealthy for an unrelated reason. */
-function buildServiceSteps({ name, healthy, total }: Service, { revision }: Change): Step[] {
+function buildServiceSteps({ name, healthy, total }: FleetService, { revision }: RecordedChange): TrailStep[] {
   const detail = t('{n} of {all}', { n: healthy, all: total });
   if (healthy === total && healthy > 0) return [{ title: t('{name} is healthy', { name }), detail }];
   const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);

@@ -1,17 +1,17 @@
 import { useEffect, useState } from 'preact/hooks';
 import { blameLines } from '../../components/blame.ts';
-import { type Format, findCommonFormat, toEditorText } from '../../components/format.ts';
-import type { Note, Notes } from '../../components/line-notes.ts';
+import { findCommonFormat, toEditorText, type ValueFormat } from '../../components/format.ts';
+import type { LineNote, Notes } from '../../components/line-notes.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
 import { formatDayOrTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
-import type { OpenKey, Version } from './open-key.ts';
+import type { KeyVersion, OpenKey } from './open-key.ts';
 
 /** Debounce delay before blame is recomputed while typing. */
 const DEBOUNCE_MS = 200;
 
 /** Returns blame annotations for the lines of `text`, based on the loaded history. */
-export function useLineNotes(open: OpenKey, text: string, format: Format): Notes {
+export function useLineNotes(open: OpenKey, text: string, format: ValueFormat): Notes {
   const [notes, setNotes] = useState<Notes>([]);
   const versions = open.versions.value;
   const hasFullHistory = open.end.value === 'first';
@@ -29,9 +29,9 @@ export function useLineNotes(open: OpenKey, text: string, format: Format): Notes
 function buildNotes(
   text: string,
   isDraft: boolean,
-  versions: readonly Version[],
+  versions: readonly KeyVersion[],
   hasFullHistory: boolean,
-  format: Format,
+  format: ValueFormat,
 ): Notes {
   // Versions from before a deletion get no credit for lines written after it.
   const deletionIndex = versions.findIndex(({ pair }) => pair === undefined);
@@ -42,7 +42,7 @@ function buildNotes(
   const writers = blameLines(all, hasFullHistory || deletionIndex >= 0);
   const lines = all[0]!.split('\n');
   let last: number | undefined;
-  return writers.map((writer, i): Note | undefined => {
+  return writers.map((writer, i): LineNote | undefined => {
     // Skip lines with only brackets or punctuation, whose authorship is meaningless.
     if (writer === undefined || !/[\p{L}\p{N}]/u.test(lines[i]!)) return undefined;
     const isFirst = writer !== last;

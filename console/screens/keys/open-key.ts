@@ -1,14 +1,14 @@
 /** View model for the open key: its current value, its earlier versions with their authors, and the user's draft. */
 import { computed, signal } from '@preact/signals';
-import { type Change, readChanges } from '../../fleet/changes.ts';
+import { type RecordedChange, readChanges } from '../../fleet/changes.ts';
 import type { Bytes } from '../../store/bytes.ts';
-import { type Draft, drafts, setDraft } from '../../store/drafts.ts';
+import { drafts, type EditorDraft, setDraft } from '../../store/drafts.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
-import { type Change as Seen, watch } from '../../store/live.ts';
-import { StoreError } from '../../store/session.ts';
+import { type PairChange, watch } from '../../store/live.ts';
+import { ResponseError } from '../../store/session.ts';
 
-export interface Version {
-  readonly change: Change;
+export interface KeyVersion {
+  readonly change: RecordedChange;
   /** Undefined if the change deleted the key or the value is no longer available. */
   readonly pair: Pair | undefined;
 }
@@ -24,7 +24,7 @@ export class OpenKey {
   readonly state = signal<'reading' | 'ready' | 'failed'>('reading');
   readonly error = signal<unknown>(undefined);
   /** Newest first. */
-  readonly versions = signal<readonly Version[]>([]);
+  readonly versions = signal<readonly KeyVersion[]>([]);
   /**
    * State of the end of the history: more pages exist, a page is loading, the first version was reached, or older
    * versions were compacted.
@@ -37,7 +37,7 @@ export class OpenKey {
     this.key = key;
   }
 
-  setDraft(draft: Draft | undefined): void {
+  setDraft(draft: EditorDraft | undefined): void {
     setDraft(this.key, draft);
   }
 
@@ -60,7 +60,7 @@ export class OpenKey {
         key,
         from: revision + 1,
         onChanges: (changes) => this.#applyChanges(changes),
-        onRefused: (reason) => fail(new StoreError(403, { error: reason })),
+        onRefused: (reason) => fail(new ResponseError(403, { error: reason })),
       });
       await this.loadOlderVersions();
     };
@@ -72,7 +72,7 @@ export class OpenKey {
   }
 
   /** Applies the changes immediately, then fetches their authors. */
-  #applyChanges(events: readonly Seen[]): void {
+  #applyChanges(events: readonly PairChange[]): void {
     const last = events.at(-1)!;
     this.pair.value = last.type === 'put' ? last.pair : undefined;
     const pairs = new Map(events.map(({ type, pair }) => [pair.modRevision, type === 'put' ? pair : undefined]));
@@ -109,7 +109,7 @@ export class OpenKey {
   }
 
   /** A value stays readable up to the revision before the next change, even if its own revision has been compacted. */
-  async #readVersion({ type, revision }: Change, newer: Change | undefined): Promise<Pair | undefined> {
+  async #readVersion({ type, revision }: RecordedChange, newer: RecordedChange | undefined): Promise<Pair | undefined> {
     if (type === 'delete') return undefined;
     if (this.pair.value?.modRevision === revision) return this.pair.value;
     const at = newer === undefined ? revision : newer.revision - 1;
@@ -123,6 +123,6 @@ export class OpenKey {
 /**
  * Returns the version that a read at `revision` would see (0 means latest), or undefined if it has not been loaded yet.
  */
-export function findVersionAt({ versions }: OpenKey, revision: number): Version | undefined {
+export function findVersionAt({ versions }: OpenKey, revision: number): KeyVersion | undefined {
   return versions.value.find(({ change }) => revision === 0 || change.revision <= revision);
 }

@@ -2,7 +2,7 @@
 import type { JSX, RefObject } from 'preact';
 import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
 import { getFileName, type RenderedFile } from '../../fleet/files.ts';
-import type { Draft } from '../../store/drafts.ts';
+import type { EditorDraft } from '../../store/drafts.ts';
 import { formatTime as clock, t } from '../../text/text.ts';
 import { type Audience, AudiencePicker } from './audience-picker.tsx';
 import { formatUniqueList, useDependentFiles } from './key-readers.ts';
@@ -10,7 +10,7 @@ import { findVersionAt, type OpenKey } from './open-key.ts';
 
 export interface ReviewChangesProps {
   readonly open: OpenKey;
-  readonly draft: Draft;
+  readonly draft: EditorDraft;
   readonly before: string;
   /** The reason field, which receives focus from the editor. */
   readonly why: RefObject<HTMLInputElement | null>;

@@ -6,7 +6,7 @@ import { ErrorMessage } from '../../components/error-message.tsx';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { readFormText } from '../../components/form-fields.ts';
 import { type Bytes, fromText, toDisplayText, toText } from '../../store/bytes.ts';
-import { type Call, joinCallCommands } from '../../store/call-commands.ts';
+import { type GatewayCall, joinCallCommands } from '../../store/call-commands.ts';
 import type { Pair } from '../../store/keys.ts';
 import {
   buildDeleteCalls,
@@ -109,7 +109,7 @@ function CopyKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
     };
   }, [pairs, to]);
   const replaced = moves?.filter(({ replaces }) => replaces > 0) ?? [];
-  const calls = (form: FormData): readonly Call[] => buildMoveCalls(moves!, form.get('rename') === 'on');
+  const calls = (form: FormData): readonly GatewayCall[] => buildMoveCalls(moves!, form.get('rename') === 'on');
   return (
     <FormDialog
       title={

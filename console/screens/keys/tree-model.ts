@@ -3,26 +3,26 @@ import { computed, effect, signal } from '@preact/signals';
 import { createSetting } from '../../preferences/settings.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
-import { type Child, readChildren } from '../../store/children.ts';
+import { type LevelEntry, readChildren } from '../../store/children.ts';
 import { readPrefix } from '../../store/keys.ts';
 import { revision as liveRevision } from '../../store/live.ts';
-import { type KeyRange, mayRead, readableRanges } from '../../store/permissions.ts';
+import { mayRead, type PermissionRange, readableRanges } from '../../store/permissions.ts';
 import { readRevisionAt } from '../../store/point-in-time.ts';
 
 export interface Level {
-  readonly children: readonly Child[];
+  readonly children: readonly LevelEntry[];
   /** Cursor for the next page. */
   readonly next: string | undefined;
   readonly busy: boolean;
   readonly error?: unknown;
 }
 
-export type Row =
+export type KeyTreeRow =
   | {
       readonly kind: 'group' | 'key';
       readonly depth: number;
       readonly name: Bytes;
-      readonly child: Child;
+      readonly child: LevelEntry;
       readonly open: boolean;
     }
   /** `level` is the prefix to load the next page of, or to search when it has many keys. */
@@ -161,7 +161,7 @@ export async function readLevel(prefix: Bytes, more = false): Promise<void> {
 const UNGROUPED_KEYS_MAX = 1000;
 
 /** Returns the tree entries for a readable range: either a single group or the individual keys. */
-async function readRangeChildren({ from, to, prefix }: KeyRange, revision = 0): Promise<Child[]> {
+async function readRangeChildren({ from, to, prefix }: PermissionRange, revision = 0): Promise<LevelEntry[]> {
   const range = { range_end: btoa(to ?? '\0'), revision: String(revision) };
   if (prefix?.endsWith(fromText(separator.value)) === true) {
     const { count } = await readPrefix(prefix, { ...range, count_only: true });
@@ -199,12 +199,12 @@ export function scheduleRefresh(): void {
 }
 
 /** Unlike its index, a row's ID survives a refresh. */
-export function getRowId(row: Row): string {
+export function getRowId(row: KeyTreeRow): string {
   return `${row.kind} ${'child' in row ? row.child.at : row.level}`;
 }
 
-export function buildRows(all: Levels, opened: ReadonlySet<Bytes>, delimiter: Bytes): Row[] {
-  const rows: Row[] = [];
+export function buildRows(all: Levels, opened: ReadonlySet<Bytes>, delimiter: Bytes): KeyTreeRow[] {
+  const rows: KeyTreeRow[] = [];
   const add = (prefix: Bytes, depth: number, namePrefix: Bytes) => {
     const level = all.get(prefix) ?? LOADING_LEVEL;
     if (prefix !== '' && level.children.length > SEARCH_ROW_THRESHOLD)

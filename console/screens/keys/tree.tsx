@@ -18,8 +18,8 @@ import {
   expandedPrefixes,
   expandToKey,
   getRowId,
+  type KeyTreeRow,
   levels,
-  type Row,
   readLevel,
   scheduleRefresh,
   separator,
@@ -59,11 +59,11 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
     scrollRowIntoView(scroller.current!, chosenRow, height);
   }, [selected, chosenRow >= 0]);
 
-  const mark = (row: Row) => {
+  const mark = (row: KeyTreeRow) => {
     if (row.kind === 'key' || row.kind === 'group')
       toggleSelection({ at: row.child.at, isFolder: row.kind === 'group' });
   };
-  const activate = (row: Row) => {
+  const activate = (row: KeyTreeRow) => {
     if (selection.value !== undefined && row.kind === 'key') return mark(row);
     if (row.kind === 'group') toggleExpanded(row.child.at);
     else if (row.kind === 'key') navigate(buildKeyUrl(row.child.at));
@@ -137,7 +137,7 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
 }
 
 interface TreeRowProps {
-  readonly row: Row;
+  readonly row: KeyTreeRow;
   readonly index: number;
   readonly active: boolean;
   readonly isSelected: boolean;
@@ -178,12 +178,12 @@ function TreeRow({ row, index, active, isSelected, onClick }: TreeRowProps): JSX
 }
 
 /** A collapsed group has a draft if any of its keys does. */
-function hasDraft(row: Row): boolean {
+function hasDraft(row: KeyTreeRow): boolean {
   if (row.kind === 'key') return drafts.value.has(row.child.at);
   return row.kind === 'group' && !row.open && [...drafts.value.keys()].some((key) => key.startsWith(row.child.at));
 }
 
-function getPlaceholderText(row: Row): string {
+function getPlaceholderText(row: KeyTreeRow): string {
   if (row.kind === 'busy' || row.kind === 'more') return t('Loading…');
   if (row.kind === 'find') return t('Search in {folder}…', { folder: toDisplayText(row.level) });
   if (row.kind === 'empty') {

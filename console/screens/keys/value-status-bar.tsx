@@ -1,20 +1,20 @@
 /** Status bar under the value: format, length, line endings, and validity. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { FORMAT_NAMES, FORMATS, type Format } from '../../components/format.ts';
+import { FORMAT_NAMES, FORMATS, type ValueFormat } from '../../components/format.ts';
 import { Icon } from '../../components/icon.tsx';
 import { detectLineEnding } from '../../components/line-ends.ts';
 import { pluralize, t } from '../../text/text.ts';
 
 export interface ValueStatusBarProps {
   readonly text: string;
-  readonly format: Format;
+  readonly format: ValueFormat;
   /** Validation error, if any. */
   readonly problem: string | undefined;
   /** Whether the format selector is locked. */
   readonly isFormatLocked: boolean;
   readonly isUnchanged: boolean;
-  readonly onPick: (format: Format) => void;
+  readonly onPick: (format: ValueFormat) => void;
 }
 
 export function ValueStatusBar({
@@ -41,7 +41,7 @@ export function ValueStatusBar({
           class="quiet"
           aria-label={t('Format')}
           value={format}
-          onChange={(event) => onPick(event.currentTarget.value as Format)}
+          onChange={(event) => onPick(event.currentTarget.value as ValueFormat)}
         >
           {FORMATS.map((name) => (
             <option key={name} value={name}>

@@ -6,11 +6,11 @@ import { Editor, type EditorControl } from '../../components/editor.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import {
   detectFormat,
-  type Format,
   findCommonFormat,
   findJsonError,
   fromEditorText,
   toEditorText,
+  type ValueFormat,
 } from '../../components/format.ts';
 import { formatSaveCommands } from '../../store/commands.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
@@ -28,7 +28,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const pair = open.pair.value;
   const draft = open.draft.value;
   const guessed = useFormat(open);
-  const [picked, pick] = useState<Format>();
+  const [picked, pick] = useState<ValueFormat>();
   const [error, setError] = useState<unknown>();
   const [isConfirming, setIsConfirming] = useState(false);
   const [isConfirmingLease, setIsConfirmingLease] = useState(false);
@@ -36,7 +36,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const audience = useAudience(open.key, chosen);
   const reasonInput = useRef<HTMLInputElement>(null);
   const editor = useRef<EditorControl>(null);
-  const format = (draft?.format as Format | undefined) ?? (guessed === 'hex' ? guessed : (picked ?? guessed));
+  const format = (draft?.format as ValueFormat | undefined) ?? (guessed === 'hex' ? guessed : (picked ?? guessed));
   // Undefined if another user has written binary data, which conflicts with the draft.
   const stored = useMemo(
     () =>
@@ -156,13 +156,13 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
  * A value that used to be JSON is still treated as JSON when malformed, so that corruption is not mistaken for plain
  * text.
  */
-function useFormat({ key, pair, versions }: OpenKey): Format {
+function useFormat({ key, pair, versions }: OpenKey): ValueFormat {
   const { value = '' } = pair.value ?? {};
   const [, previous] = versions.value;
   return useMemo(() => detectFormat(key, value, previous?.pair?.value), [key, value, previous]);
 }
 
-function findSyntaxError(text: string, format: Format): string | undefined {
+function findSyntaxError(text: string, format: ValueFormat): string | undefined {
   if (text === '') return undefined;
   if (format === 'json') return findJsonError(text);
   return format === 'hex' && fromEditorText(text, format) === undefined

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { Icon } from '../../components/icon.tsx';
 import { KeyName } from '../../components/name.tsx';
-import { type Change, changes, changesState } from '../../fleet/changes.ts';
+import { changes, changesState, type RecordedChange } from '../../fleet/changes.ts';
 import { usePausedChanges } from '../../fleet/paused-changes.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
 import { buildHref } from '../../routing/route.ts';
@@ -38,7 +38,7 @@ export function Page(): JSX.Element {
   );
 }
 
-function List({ changes: all }: { changes: readonly Change[] }): JSX.Element {
+function List({ changes: all }: { changes: readonly RecordedChange[] }): JSX.Element {
   return (
     <table class="changes-table">
       <thead>
@@ -59,7 +59,7 @@ function List({ changes: all }: { changes: readonly Change[] }): JSX.Element {
   );
 }
 
-function Row({ change }: { change: Change }): JSX.Element {
+function Row({ change }: { change: RecordedChange }): JSX.Element {
   const { key, type, revision, time, author, reason } = change;
   const name = <KeyName name={key} />;
   return (

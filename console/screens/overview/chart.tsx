@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { formatNumber, formatTime, t } from '../../text/text.ts';
 
-export interface Series {
+interface Series {
   readonly name: string;
   readonly values: readonly (number | null)[];
 }

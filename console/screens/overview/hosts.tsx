@@ -8,9 +8,9 @@ import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
 import { createHoverProps, hoverTarget } from './hover.ts';
-import type { FileRow, HostRow, Layout } from './layout.ts';
+import type { FileRow, HostRow, OverviewLayout } from './layout.ts';
 
-export function Hosts({ layout: { hosts, moreHosts } }: { layout: Layout }): JSX.Element {
+export function Hosts({ layout: { hosts, moreHosts } }: { layout: OverviewLayout }): JSX.Element {
   if (hosts.length === 0) {
     const unknown = explainUnknownFiles();
     if (unknown !== undefined) return <p class="soft">{unknown}</p>;

@@ -2,8 +2,8 @@
  * Layout of the topology diagram, in pixels from its top edge. The store's lines and connectors are derived from it.
  */
 import type { RenderedFile } from '../../fleet/files.ts';
-import type { Problem } from '../../fleet/problems.ts';
-import type { Service } from '../../fleet/services.ts';
+import type { FleetProblem } from '../../fleet/problems.ts';
+import type { FleetService } from '../../fleet/services.ts';
 import { fromText } from '../../store/bytes.ts';
 
 /** Row heights for a service, a file, and any failing item. The first two are odd so that a 1 px line stays sharp. */
@@ -31,22 +31,22 @@ const HOST_GAP_MIN = 15;
 const FILES_TOP_MAX = 112;
 
 export interface ServiceRow {
-  readonly service: Service;
-  readonly problem: Problem | undefined;
+  readonly service: FleetService;
+  readonly problem: FleetProblem | undefined;
   readonly top: number;
   readonly wire: number;
 }
 
 /** A run of healthy services, drawn without labels. */
 export interface Band {
-  readonly services: readonly Service[];
+  readonly services: readonly FleetService[];
   readonly top: number;
   readonly height: number;
 }
 
 export interface FileRow {
   readonly file: RenderedFile;
-  readonly problem: Problem | undefined;
+  readonly problem: FleetProblem | undefined;
   readonly wire: number;
 }
 
@@ -59,7 +59,7 @@ export interface HostRow {
   readonly height: number;
 }
 
-export interface Layout {
+export interface OverviewLayout {
   readonly services: readonly (ServiceRow | Band)[];
   /** Number of failing services that did not get a row. */
   readonly moreBroken: number;
@@ -71,12 +71,12 @@ export interface Layout {
 export const isBand = (row: ServiceRow | Band): row is Band => 'services' in row;
 
 export function computeLayout(
-  services: readonly Service[],
+  services: readonly FleetService[],
   files: readonly RenderedFile[],
-  problems: readonly Problem[],
-): Layout {
+  problems: readonly FleetProblem[],
+): OverviewLayout {
   // A file can have two problems, and the more serious one comes first.
-  const indexProblems = (kind: Problem['kind']) =>
+  const indexProblems = (kind: FleetProblem['kind']) =>
     new Map(
       problems
         .toReversed()
@@ -89,12 +89,12 @@ export function computeLayout(
   return { ...left, hosts, moreHosts, height: Math.max(left.height, last === undefined ? 0 : last.top + last.height) };
 }
 
-function layOutServices(services: readonly Service[], problems: ReadonlyMap<string, Problem>) {
+function layOutServices(services: readonly FleetService[], problems: ReadonlyMap<string, FleetProblem>) {
   const isCrowded = services.length > LABELED_SERVICES_MAX;
   const thin = Math.min(THIN_WIRE_HEIGHT, THIN_WIRES_HEIGHT_MAX / Math.max(1, services.length - problems.size));
   const rows: (ServiceRow | Band)[] = [];
   let [top, shown, moreBroken] = [0, 0, 0];
-  let healthy: Service[] = [];
+  let healthy: FleetService[] = [];
   const closeBand = () => {
     if (healthy.length === 0) return;
     const height = Math.max(
@@ -125,7 +125,11 @@ function layOutServices(services: readonly Service[], problems: ReadonlyMap<stri
   return { services: rows, moreBroken, height: top };
 }
 
-function layOutHosts(files: readonly RenderedFile[], problems: ReadonlyMap<string, Problem>, servicesHeight: number) {
+function layOutHosts(
+  files: readonly RenderedFile[],
+  problems: ReadonlyMap<string, FleetProblem>,
+  servicesHeight: number,
+) {
   const byHost = new Map<string, RenderedFile[]>();
   for (const file of files) {
     const hostFiles = byHost.get(file.host);
@@ -161,7 +165,11 @@ function layOutHosts(files: readonly RenderedFile[], problems: ReadonlyMap<strin
   return { hosts, moreHosts: all.length - shown.length };
 }
 
-function layOutFiles(files: readonly RenderedFile[], problems: ReadonlyMap<string, Problem>, start: number): FileRow[] {
+function layOutFiles(
+  files: readonly RenderedFile[],
+  problems: ReadonlyMap<string, FleetProblem>,
+  start: number,
+): FileRow[] {
   let top = start;
   return files.map((file) => {
     const problem = problems.get(file.id);

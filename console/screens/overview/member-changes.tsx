@@ -4,8 +4,8 @@ import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { ErrorMessage } from '../../components/error-message.tsx';
-import { type Call, formatCallCommands } from '../../store/call-commands.ts';
-import type { Member } from '../../store/cluster.ts';
+import { formatCallCommands, type GatewayCall } from '../../store/call-commands.ts';
+import type { ClusterMember } from '../../store/cluster.ts';
 import { rpc, session } from '../../store/session.ts';
 import { t } from '../../text/text.ts';
 
@@ -13,26 +13,26 @@ type Change = 'remove' | 'promote' | 'lead';
 
 const toDecimal = (id: string) => BigInt(`0x${id}`).toString();
 
-const CALLS: Readonly<Record<Change, (id: string) => Call>> = {
+const CALLS: Readonly<Record<Change, (id: string) => GatewayCall>> = {
   remove: (id) => ({ path: 'cluster/member/remove', request: { ID: toDecimal(id) } }),
   promote: (id) => ({ path: 'cluster/member/promote', request: { ID: toDecimal(id) } }),
   lead: (id) => ({ path: 'maintenance/transfer-leadership', request: { targetID: toDecimal(id) } }),
 };
 
-const buildAddMemberCall = (url: string): Call => ({
+const buildAddMemberCall = (url: string): GatewayCall => ({
   path: 'cluster/member/add',
   request: { peerURLs: [url], isLearner: true },
 });
 
 export interface MemberChangesProps {
-  readonly members: readonly Member[];
+  readonly members: readonly ClusterMember[];
   readonly onChanged: () => void;
 }
 
 export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.Element {
   const [error, setError] = useState<unknown>();
-  const [pending, setPending] = useState<{ readonly change: Change; readonly member: Member }>();
-  const run = ({ path, request }: Call) =>
+  const [pending, setPending] = useState<{ readonly change: Change; readonly member: ClusterMember }>();
+  const run = ({ path, request }: GatewayCall) =>
     void rpc(path, request).then(
       () => {
         setError(undefined);
@@ -101,7 +101,7 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
 
 interface ConfirmChangeProps {
   readonly change: Change;
-  readonly member: Member;
+  readonly member: ClusterMember;
   readonly onConfirm: () => void;
   readonly onClose: () => void;
 }

@@ -9,7 +9,7 @@ import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { KeyName } from '../../components/name.tsx';
 import { findCause } from '../../fleet/causes.ts';
-import { type Change, changesState, isRelease, userChanges } from '../../fleet/changes.ts';
+import { changesState, isRelease, type RecordedChange, userChanges } from '../../fleet/changes.ts';
 import { type Difference, lookupDifference } from '../../fleet/differences.ts';
 import { LazyUndo } from '../../fleet/lazy-undo.tsx';
 import { quorum } from '../../fleet/members.ts';
@@ -27,10 +27,10 @@ import './recent-activity.css';
 const SHOWN_CHANGES_MAX = 20;
 
 export function RecentActivity(): JSX.Element {
-  const [changeToUndo, setChangeToUndo] = useState<Change>();
+  const [changeToUndo, setChangeToUndo] = useState<RecordedChange>();
   const { visible, newerCount, showNewer, hoverHandlers } = usePausedChanges(userChanges.value);
   const all = visible.slice(0, SHOWN_CHANGES_MAX);
-  const days = new Map<string, Change[]>();
+  const days = new Map<string, RecordedChange[]>();
   for (const change of all) {
     const day = formatDay(change.time);
     days.set(day, [...(days.get(day) ?? []), change]);
@@ -71,7 +71,8 @@ export function RecentActivity(): JSX.Element {
   );
 }
 
-const isNewest = (change: Change, all: readonly Change[]) => all.find(({ key }) => key === change.key) === change;
+const isNewest = (change: RecordedChange, all: readonly RecordedChange[]) =>
+  all.find(({ key }) => key === change.key) === change;
 
 function getEmptyMessage(): string {
   if (quorum.value?.accepts === false) return t('Activity is unavailable until the cluster regains quorum.');
@@ -90,9 +91,9 @@ function formatDay(time = 0): string {
 }
 
 interface EntryProps {
-  readonly change: Change;
+  readonly change: RecordedChange;
   readonly isNewest: boolean;
-  readonly onUndo: (change: Change) => void;
+  readonly onUndo: (change: RecordedChange) => void;
 }
 
 function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
@@ -137,7 +138,7 @@ function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
 const OVERRIDES_ROOT = fromText(OVERRIDES_PREFIX);
 
 /** Links to the subject of a change: the instance that an operator overrode, a release, or the key. */
-function Subject({ change: { key, type, revision } }: { change: Change }): JSX.Element {
+function Subject({ change: { key, type, revision } }: { change: RecordedChange }): JSX.Element {
   if (isRelease(key)) {
     const end = key.lastIndexOf('/') + 1;
     const prefix = key.slice(RELEASES_PREFIX.length, end);
@@ -163,7 +164,7 @@ function Subject({ change: { key, type, revision } }: { change: Change }): JSX.E
   );
 }
 
-function ChangeSummary({ change }: { change: Change }): JSX.Element | null {
+function ChangeSummary({ change }: { change: RecordedChange }): JSX.Element | null {
   const difference = isRelease(change.key) ? undefined : lookupDifference(change);
   if (difference === undefined) return null;
   if (change.key.startsWith(OVERRIDES_ROOT)) return <p>{describeOverride(difference)}</p>;

@@ -5,11 +5,11 @@
 import type { JSX } from 'preact';
 import { findFailedService } from '../../fleet/causes.ts';
 import { readsService } from '../../fleet/file-details.ts';
-import { cluster, type Member } from '../../fleet/members.ts';
+import { type ClusterMember, cluster } from '../../fleet/members.ts';
 import { formatClockTime } from '../../text/quantities.ts';
 import { t } from '../../text/text.ts';
 import { hoverTarget } from './hover.ts';
-import { type FileRow, getHostWireY, isBand, type Layout, type ServiceRow } from './layout.ts';
+import { type FileRow, getHostWireY, isBand, type OverviewLayout, type ServiceRow } from './layout.ts';
 
 const WIDTH = 64;
 /** Spacing between member lines, and the width allotted to each line when the lines are labeled. */
@@ -23,7 +23,7 @@ const CORNER_RADIUS = 5;
 const THIN_WIRE_SPACING = 3;
 
 /** When `isStuck` is set (no quorum), the store expands to show its members and no wires connect to it. */
-export function Spine({ layout, isStuck }: { layout: Layout; isStuck: boolean }): JSX.Element {
+export function Spine({ layout, isStuck }: { layout: OverviewLayout; isStuck: boolean }): JSX.Element {
   const members = cluster.value?.members ?? [];
   const n = Math.max(1, members.length);
   const width = isStuck
@@ -51,7 +51,7 @@ export function Spine({ layout, isStuck }: { layout: Layout; isStuck: boolean })
   );
 }
 
-function buildHealthyWiresPath({ services, hosts }: Layout, width: number, lines: readonly number[]): string {
+function buildHealthyWiresPath({ services, hosts }: OverviewLayout, width: number, lines: readonly number[]): string {
   const [first = width / 2, last = width / 2] = [lines[0], lines.at(-1)];
   const left = services.flatMap((row) => {
     if (!isBand(row)) return row.problem === undefined ? [row.wire] : [];
@@ -65,7 +65,7 @@ function buildHealthyWiresPath({ services, hosts }: Layout, width: number, lines
   return [...left.map((y) => `M0 ${y}H${last}`), ...right.map((y) => `M${first} ${y}H${width}`)].join('');
 }
 
-function Connectors({ layout, width }: { layout: Layout; width: number }): JSX.Element {
+function Connectors({ layout, width }: { layout: OverviewLayout; width: number }): JSX.Element {
   const rows = layout.services.filter((row): row is ServiceRow => !isBand(row));
   const files = layout.hosts.flatMap((host) => host.rows);
   const center = Math.floor(width / 2) + 1;
@@ -130,7 +130,7 @@ function buildConnectorPath(from: number, to: number, center: number, width: num
   return `M0 ${from}H${x}q${CORNER_RADIUS} 0 ${CORNER_RADIUS} ${turn}V${to - Math.sign(turn) * y}q0 ${turn} ${CORNER_RADIUS} ${turn}H${width}`;
 }
 
-function MemberLabels({ members }: { members: readonly Member[] }): JSX.Element {
+function MemberLabels({ members }: { members: readonly ClusterMember[] }): JSX.Element {
   return (
     <ul class="members">
       {members.map(({ id, name, reachable, silentSince }) => (

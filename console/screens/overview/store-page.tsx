@@ -6,7 +6,7 @@ import { cluster, refreshCluster } from '../../fleet/members.ts';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
 import { buildHref } from '../../routing/route.ts';
-import type { Cluster, Member } from '../../store/cluster.ts';
+import type { Cluster, ClusterMember } from '../../store/cluster.ts';
 import { mayChange } from '../../store/session.ts';
 import { formatDuration, formatSize } from '../../text/quantities.ts';
 import { formatNumber, t } from '../../text/text.ts';
@@ -101,7 +101,7 @@ function Stat({ name, children }: { name: string; children: string }): JSX.Eleme
 
 const ROLES = { leader: 'Leader', follower: 'Follower', learner: 'Learner' } as const;
 
-function Members({ members }: { members: readonly Member[] }): JSX.Element {
+function Members({ members }: { members: readonly ClusterMember[] }): JSX.Element {
   return (
     <table class="members-table">
       <thead>
@@ -124,7 +124,7 @@ function Members({ members }: { members: readonly Member[] }): JSX.Element {
   );
 }
 
-function MemberRow(member: Member): JSX.Element {
+function MemberRow(member: ClusterMember): JSX.Element {
   const { id, name, address: place, role, reachable, behind, diskMs, bytes, upSeconds, release, commit } = member;
   const none = <span class="none">·</span>;
   const isLagging = behind !== null && behind > RAFT_LAG_MAX;

@@ -7,12 +7,12 @@ import { files } from '../../fleet/files.ts';
 import { cluster, quorum } from '../../fleet/members.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
-import { type Service, services } from '../../fleet/services.ts';
+import { type FleetService, services } from '../../fleet/services.ts';
 import { explainUnknownFiles, explainUnknownServices } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
 import { Hosts } from './hosts.tsx';
-import { computeLayout, type Layout } from './layout.ts';
+import { computeLayout, type OverviewLayout } from './layout.ts';
 import { Legend } from './legend.tsx';
 import { Marks } from './marks.tsx';
 import { Spine } from './spine.tsx';
@@ -49,7 +49,7 @@ function ServiceHeadings({
   all: services,
   since,
 }: {
-  all: readonly Service[];
+  all: readonly FleetService[];
   since: number | null | undefined;
 }): JSX.Element {
   const total = services.reduce((sum, service) => sum + service.total, 0);
@@ -85,7 +85,7 @@ function StoreNote({ isStuck }: { isStuck: boolean }): JSX.Element {
   return <small class="phone">{pluralize(cluster.value?.members.length ?? 0, '{n} member', '{n} members')}</small>;
 }
 
-function FileHeadings({ layout }: { layout: Layout }): JSX.Element {
+function FileHeadings({ layout }: { layout: OverviewLayout }): JSX.Element {
   const all = files.value;
   const broken = all.filter(({ state }) => state === 'failed').length;
   const hosts = layout.hosts.length + layout.moreHosts;

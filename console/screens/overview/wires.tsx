@@ -1,15 +1,15 @@
 /** Left side of the topology diagram: one wire per service. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Problem } from '../../fleet/problems.ts';
-import type { Service } from '../../fleet/services.ts';
+import type { FleetProblem } from '../../fleet/problems.ts';
+import type { FleetService } from '../../fleet/services.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
 import { createHoverProps } from './hover.ts';
-import { type Band, isBand, type Layout, type ServiceRow } from './layout.ts';
+import { type Band, isBand, type OverviewLayout, type ServiceRow } from './layout.ts';
 import { buildServiceUrl, InstanceTicks } from './service-parts.tsx';
 
-export function Wires({ layout: { services, moreBroken } }: { layout: Layout }): JSX.Element {
+export function Wires({ layout: { services, moreBroken } }: { layout: OverviewLayout }): JSX.Element {
   return (
     <>
       <ul class="threads">
@@ -58,7 +58,7 @@ function LazyThinWires({ band }: { band: Band }): JSX.Element {
   );
 }
 
-function describeServiceProblem({ instances, total }: Service, { why, title, summary }: Problem): string {
+function describeServiceProblem({ instances, total }: FleetService, { why, title, summary }: FleetProblem): string {
   if (summary !== undefined) return summary;
   const failing = instances.filter(({ state }) => state === 'failing').length;
   if (failing === 0) return why || title;

@@ -3,9 +3,9 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import {
   applyChanges,
-  type Change,
   getCurrentValues,
   type Plan,
+  type PlannedChange,
   planPromotion,
   planRollback,
 } from '../../../model/releases/plan.ts';
@@ -26,7 +26,7 @@ import {
 } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { formatKeys } from '../../releases/format.ts';
-import { abortCanary, type Progress, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
+import { abortCanary, type PublishProgress, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
 import { loadConfiguration, reader } from '../../releases/reader.ts';
 import { describeSchemaViolation } from '../../releases/schema-check.ts';
 import type { Bytes } from '../../store/bytes.ts';
@@ -64,7 +64,7 @@ interface Transition {
 }
 
 /** If the plan has conflicts, the user can proceed only by forcing it, so `changes` comes from the forced plan. */
-function planAction({ kind, configuration, target }: Transition): { plan: Plan; changes: readonly Change[] } {
+function planAction({ kind, configuration, target }: Transition): { plan: Plan; changes: readonly PlannedChange[] } {
   const planChanges = kind === 'promote' ? planPromotion : planRollback;
   const plan = planChanges(configuration, target.record);
   const { changes } = plan.conflicts.length === 0 ? plan : planChanges(configuration, target.record, { force: true });
@@ -113,7 +113,7 @@ function getCommands(
   }
 }
 
-function runAction(action: Action, form: FormData, onProgress: (progress: Progress) => void): Promise<void> {
+function runAction(action: Action, form: FormData, onProgress: (progress: PublishProgress) => void): Promise<void> {
   const { configuration } = action;
   switch (action.kind) {
     case 'record':
@@ -130,7 +130,7 @@ function runAction(action: Action, form: FormData, onProgress: (progress: Progre
 export function ActionDialog({ prefix, request, onClose }: ActionDialogProps): JSX.Element {
   const [action, setAction] = useState<Action>();
   const [error, setError] = useState<unknown>();
-  const [progress, setProgress] = useState<Progress>();
+  const [progress, setProgress] = useState<PublishProgress>();
   const load = () => loadAction(prefix, request).then(setAction, setError);
   useEffect(() => void load(), []);
   const submit = async (form: FormData) => {

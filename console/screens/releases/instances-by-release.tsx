@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import type { Row } from '../../../model/rollout-status/rows.ts';
 import { t } from '../../text/text.ts';
-import { formatNames, type Group } from './summary.ts';
+import { formatNames, type SubscriberGroup } from './summary.ts';
 
 const MARK_SPACING = 15;
 /** Above this many instances, the marks are scaled proportionally. */
@@ -11,7 +11,13 @@ const MARKS_MAX = 48;
 const MARK_CLASSES = { canary: 'go', stable: '', outdated: '', rejected: 'x' } as const;
 
 /** `all` includes the instances whose release is not known. */
-export function InstancesByRelease({ groups, all }: { groups: readonly Group[]; all: number }): JSX.Element | null {
+export function InstancesByRelease({
+  groups,
+  all,
+}: {
+  groups: readonly SubscriberGroup[];
+  all: number;
+}): JSX.Element | null {
   if (groups.length === 0) return null;
   const scale = Math.min(1, MARKS_MAX / all);
   return (
@@ -27,7 +33,7 @@ export function InstancesByRelease({ groups, all }: { groups: readonly Group[]; 
   );
 }
 
-function formatTitle({ kind, release, rows }: Group): string {
+function formatTitle({ kind, release, rows }: SubscriberGroup): string {
   if (kind === 'canary') return t('Release {release} (canary)', { release });
   if (kind === 'stable') return t('Release {release} (stable)', { release });
   if (kind === 'rejected') return t('Release {release} (rejected by {n})', { release, n: rows.length });
@@ -37,7 +43,7 @@ function formatTitle({ kind, release, rows }: Group): string {
 /** Instances of one service usually reject a release for the same reason. */
 const REASONS_MAX = 3;
 
-function Details({ group: { kind, rows }, all: total }: { group: Group; all: number }): JSX.Element {
+function Details({ group: { kind, rows }, all: total }: { group: SubscriberGroup; all: number }): JSX.Element {
   if (kind === 'stable') return <p>{t('{n} of {all}', { n: rows.length, all: total })}</p>;
   if (kind !== 'rejected') return <p>{formatNames(rows)}</p>;
   const byReason = new Map<string, Row[]>();

@@ -10,7 +10,7 @@ import { formatList, t } from '../../text/text.ts';
 /** In display order. */
 const KINDS = ['canary', 'stable', 'outdated', 'rejected'] as const;
 
-export interface Group {
+export interface SubscriberGroup {
   readonly kind: (typeof KINDS)[number];
   /** The release that the instances run or, for `rejected`, the release that they rejected. */
   readonly release: number;
@@ -26,8 +26,8 @@ export function getRunningRelease(state: ReleasedState, row: Row): number | unde
   return row.subscriber?.runs === due ? undefined : row.subscriber?.runs;
 }
 
-export function groupRows(state: ReleasedState, rows: readonly Row[]): readonly Group[] {
-  const groups = new Map<string, Group & { rows: Row[] }>();
+export function groupRows(state: ReleasedState, rows: readonly Row[]): readonly SubscriberGroup[] {
+  const groups = new Map<string, SubscriberGroup & { rows: Row[] }>();
   for (const row of rows) {
     const rejection = row.subscriber?.rejection;
     const release = rejection?.release ?? getRunningRelease(state, row);
@@ -40,7 +40,7 @@ export function groupRows(state: ReleasedState, rows: readonly Row[]): readonly 
   return [...groups.values()].sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || b.release - a.release);
 }
 
-function classifyRelease(state: ReleasedState, release: number): Group['kind'] {
+function classifyRelease(state: ReleasedState, release: number): SubscriberGroup['kind'] {
   if (release === getCanaryRelease(state)) return 'canary';
   return release === state.record.release ? 'stable' : 'outdated';
 }
@@ -84,7 +84,7 @@ export function summarize(state: ReleasedState, rows: readonly Row[], canarySinc
     : buildPhrase(t('Release {release} is stable, running on {n}/{all} instances.'), values);
 }
 
-function summarizeRejection({ release, rows }: Group, time: string | undefined): Phrase {
+function summarizeRejection({ release, rows }: SubscriberGroup, time: string | undefined): Phrase {
   const n = rows.length;
   const who = n === 1 ? formatNames(rows) : t('{n} instances', { n });
   return time === undefined

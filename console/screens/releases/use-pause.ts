@@ -3,7 +3,7 @@ import { useEffect, useMemo } from 'preact/hooks';
 import { formatPauseKey } from '../../../model/releases/key-layout.ts';
 import { type Pause, parsePause } from '../../../model/rollouts/controls.ts';
 import { type Bytes, toText } from '../../store/bytes.ts';
-import { Mirror } from '../../store/mirror.ts';
+import { PairMirror } from '../../store/mirror.ts';
 import { listReadablePrefixes } from '../../store/permissions.ts';
 
 /** Keys per request. */
@@ -11,7 +11,7 @@ const PAGE_SIZE = 100;
 
 export function usePause(prefix: Bytes): Pause | undefined {
   const key = formatPauseKey(prefix);
-  const mirror = useMemo(() => new Mirror(PAGE_SIZE), [key]);
+  const mirror = useMemo(() => new PairMirror(PAGE_SIZE), [key]);
   useEffect(() => mirror.watchPrefixes(listReadablePrefixes(key)), [mirror]);
   const pair = mirror.pairs.value.get(key);
   return pair && parsePause(toText(prefix) ?? '', toText(pair.value) ?? '');

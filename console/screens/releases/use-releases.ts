@@ -6,7 +6,7 @@ import type { Configuration, ReleaseStatus } from '../../../model/releases/reade
 import { configurationsMirror, orphanedPrefixes } from '../../releases/configurations.ts';
 import { listReadableConfigurations, type PastRelease, pagePastReleases, reader } from '../../releases/reader.ts';
 import type { Bytes } from '../../store/bytes.ts';
-import { Mirror } from '../../store/mirror.ts';
+import { PairMirror } from '../../store/mirror.ts';
 import { ConsoleStore } from '../../store/model-store.ts';
 
 /** Keys per request. */
@@ -85,7 +85,7 @@ export function useOrphanedPrefixes(): boolean {
 
 /** The live keys; undefined until they are loaded. */
 export function useEntries(prefix: Bytes): Configuration['entries'] | undefined {
-  const mirror = useMemo(() => new Mirror(PAGE_SIZE), [prefix]);
+  const mirror = useMemo(() => new PairMirror(PAGE_SIZE), [prefix]);
   useEffect(() => mirror.watchPrefixes([prefix]), [mirror]);
   return mirror.state.value === 'ready' ? mirror.pairs.value : undefined;
 }

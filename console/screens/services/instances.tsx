@@ -5,7 +5,7 @@ import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
-import type { Instance } from '../../fleet/services.ts';
+import type { FleetInstance } from '../../fleet/services.ts';
 import { describeError } from '../../fleet/summaries.ts';
 import { findingsByService } from '../../fleet/traffic.ts';
 import { buildHref } from '../../routing/route.ts';
@@ -29,7 +29,7 @@ const ROWS_PER_BATCH = 100;
 const COLUMNS_MAX = 8;
 
 export interface InstancesProps {
-  readonly instances: readonly Instance[];
+  readonly instances: readonly FleetInstance[];
   readonly history: ServiceHistory;
   /** Undefined if the user lacks permission to set overrides. */
   readonly onAsk: ((question: OverrideRequest) => void) | undefined;
@@ -96,10 +96,10 @@ export function Instances({ instances, history, onAsk, isOff }: InstancesProps):
 }
 
 /** An instance that is out of service will use its override's weight when it is resumed. */
-const findWeight = ({ weight, isInUse, override }: Instance): number | undefined =>
+const findWeight = ({ weight, isInUse, override }: FleetInstance): number | undefined =>
   isInUse ? weight : (override.weight ?? weight);
 
-function listDetails({ checks, errors, heldBy, isOverridePending }: Instance): string[] {
+function listDetails({ checks, errors, heldBy, isOverridePending }: FleetInstance): string[] {
   return [
     ...(heldBy.length === 0
       ? []
@@ -111,7 +111,7 @@ function listDetails({ checks, errors, heldBy, isOverridePending }: Instance): s
 }
 
 interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
-  readonly instance: Instance;
+  readonly instance: FleetInstance;
   readonly has: Readonly<Record<'zone' | 'release' | 'weight', boolean>>;
   readonly now: number;
   /** Position of the last user change on the timeline, from 0 to 1. */
@@ -208,7 +208,7 @@ function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: 
 }
 
 interface WeightProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
-  readonly instance: Instance;
+  readonly instance: FleetInstance;
   readonly weight: number;
   readonly isWeightOutlier: boolean;
 }

@@ -11,14 +11,14 @@ import { formatAuthorName } from '../../fleet/problems.ts';
 import {
   countByState,
   countUnreachable,
-  type Instance,
+  type FleetInstance,
+  type FleetService,
   isFlapping,
-  type Service,
   services,
 } from '../../fleet/services.ts';
 import { findingsByService } from '../../fleet/traffic.ts';
 import { summarizeFindings } from '../../fleet/traffic-problems.ts';
-import type { Author } from '../../store/author.ts';
+import type { ChangeAuthor } from '../../store/author.ts';
 import { t } from '../../text/text.ts';
 import { summarizeFailures } from './check-summary.ts';
 
@@ -41,17 +41,17 @@ const KINDS = [
   'zone',
   'single',
 ] as const;
-export type Kind = (typeof KINDS)[number];
+type Kind = (typeof KINDS)[number];
 
 /** Kinds that indicate a deliberate or harmless difference in a healthy service. */
 const BENIGN_KINDS: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
 export const isHealthy = ({ kind }: Outlier): boolean => BENIGN_KINDS.includes(kind);
 
 /** Returns the `release` attribute, falling back to `version`. */
-export const getInstanceVersion = ({ attrs }: Instance): string | undefined => attrs.release ?? attrs.version;
+export const getInstanceVersion = ({ attrs }: FleetInstance): string | undefined => attrs.release ?? attrs.version;
 
 export interface Outlier {
-  readonly service: Service;
+  readonly service: FleetService;
   readonly kind: Kind;
   /** Set for the kind `requests`. */
   readonly findings?: readonly Finding[];
@@ -59,7 +59,7 @@ export interface Outlier {
 
 export interface ClassifiedServices {
   readonly unlike: readonly Outlier[];
-  readonly alike: readonly Service[];
+  readonly alike: readonly FleetService[];
 }
 
 interface Traits {
@@ -74,10 +74,10 @@ interface Traits {
 export const classifiedServices = computed(() => classifyServices(services.value, findingsByService.value));
 
 /** Keyed by identity: any change to a service produces a new object. */
-const traitsCache = new WeakMap<Service, Traits>();
+const traitsCache = new WeakMap<FleetService, Traits>();
 
 export function classifyServices(
-  found: readonly Service[],
+  found: readonly FleetService[],
   failing: ReadonlyMap<string, readonly Finding[]> = new Map(),
 ): ClassifiedServices {
   const all = found.map((service) => ({ service, traits: getTraits(service) }));
@@ -89,7 +89,7 @@ export function classifyServices(
   const isSingleRare = isRare(({ hasSingleInstance }) => hasSingleInstance);
   const isOneZoneRare = isRare(({ zoneCount }) => zoneCount === 1, isSpread);
   const unlike: Outlier[] = [];
-  const alike: Service[] = [];
+  const alike: FleetService[] = [];
   for (const { service, traits } of all) {
     const { kind, hasSingleInstance: isSingle, zoneCount: zones } = traits;
     const other =
@@ -104,7 +104,7 @@ export function classifyServices(
   return { unlike: unlike.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind)), alike };
 }
 
-function getTraits(service: Service): Traits {
+function getTraits(service: FleetService): Traits {
   let traits = traitsCache.get(service);
   if (traits === undefined) {
     const { instances } = service;
@@ -119,7 +119,7 @@ function getTraits(service: Service): Traits {
   return traits;
 }
 
-function findOutlierKind(service: Service): Kind | undefined {
+function findOutlierKind(service: FleetService): Kind | undefined {
   const { instances, total } = service;
   if (total === 0) return 'gone';
   const has = (...states: readonly string[]) => instances.some(({ state }) => states.includes(state));
@@ -138,15 +138,15 @@ function findOutlierKind(service: Service): Kind | undefined {
 
 interface Group<T> {
   readonly value: T;
-  readonly instances: readonly Instance[];
+  readonly instances: readonly FleetInstance[];
 }
 
 /** Groups instances by the value that `pick` returns. Groups are sorted by size, smallest first, and then by value. */
 function groupInstances<T extends string | number>(
-  instances: readonly Instance[],
-  pick: (instance: Instance) => T | undefined,
+  instances: readonly FleetInstance[],
+  pick: (instance: FleetInstance) => T | undefined,
 ): Group<T>[] {
-  const groups = new Map<T, Instance[]>();
+  const groups = new Map<T, FleetInstance[]>();
   for (const instance of instances) {
     const value = pick(instance);
     if (value === undefined) continue;
@@ -162,7 +162,7 @@ function groupInstances<T extends string | number>(
 /** `authors` identifies who took each instance out of service, keyed by `<name>/<id>`. */
 export function describeOutlier(
   { service, kind, findings = [] }: Outlier,
-  authors: ReadonlyMap<string, Author>,
+  authors: ReadonlyMap<string, ChangeAuthor>,
 ): Phrase {
   const { instances, goneAt, total: all } = service;
   switch (kind) {
@@ -211,7 +211,7 @@ export function describeOutlier(
   }
 }
 
-function describeFailingInstances({ instances, total }: Service, isDown: boolean): Phrase {
+function describeFailingInstances({ instances, total }: FleetService, isDown: boolean): Phrase {
   const failed = instances.filter(({ state }) => state === 'failing');
   const times = failed.flatMap(({ since }) => since ?? []);
   const values = {
@@ -227,7 +227,7 @@ function describeFailingInstances({ instances, total }: Service, isDown: boolean
   return summary === '' ? sentence : [...sentence, { text: `${t(', ')}${summary}`, marked: false }];
 }
 
-function describeOutOfService({ name, instances }: Service, authors: ReadonlyMap<string, Author>): Phrase {
+function describeOutOfService({ name, instances }: FleetService, authors: ReadonlyMap<string, ChangeAuthor>): Phrase {
   const out = instances.filter(({ state }) => state === 'draining' || state === 'maintenance');
   const values = { n: out.length, all: instances.length };
   const start = out.every(({ state }) => state === 'maintenance')
@@ -240,7 +240,7 @@ function describeOutOfService({ name, instances }: Service, authors: ReadonlyMap
   return [...start, ...when, ...(by.reason === '' ? [] : buildPhrase(t(': “{reason}”'), { reason: by.reason }))];
 }
 
-function describeWeights({ instances }: Service): Phrase {
+function describeWeights({ instances }: FleetService): Phrase {
   const groups = groupInstances(instances, ({ weight }) => weight);
   const [small, large] = groups;
   const [only] = small!.instances;
@@ -266,7 +266,7 @@ function describeGroups(
 }
 
 /** Lists the traits shared by all non-outlier services, such as `each in at least 2 zones` and `weight 10`. */
-export function listCommonTraits(alike: readonly Service[]): string[] {
+export function listCommonTraits(alike: readonly FleetService[]): string[] {
   const found: string[] = [];
   const zones = Math.min(...alike.map((service) => getTraits(service).zoneCount ?? 0));
   if (zones > 1) found.push(t('each in at least {n} zones', { n: zones }));

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import { Confirm } from '../../components/confirm.tsx';
-import type { Instance } from '../../fleet/services.ts';
+import type { FleetInstance } from '../../fleet/services.ts';
 import {
   applyOverrideSteps,
   formatOverrideCommands,
@@ -18,7 +18,7 @@ export interface OverrideRequest {
   /** For `stop`, the option that is initially selected. */
   readonly state?: OverrideState;
   /** The affected instances, all from the same service. */
-  readonly instances: readonly Instance[];
+  readonly instances: readonly FleetInstance[];
 }
 
 export interface OverrideDialogProps {
@@ -26,13 +26,13 @@ export interface OverrideDialogProps {
   readonly name: string;
   readonly request: OverrideRequest;
   /** All instances of the service. */
-  readonly instances: readonly Instance[];
+  readonly instances: readonly FleetInstance[];
   readonly onError: (error: unknown) => void;
   readonly onClose: () => void;
 }
 
 /** Returns the node name, falling back to the address and then the ID. */
-export const getInstanceLabel = ({ node, address, id }: Instance): string => node ?? address ?? id;
+export const getInstanceLabel = ({ node, address, id }: FleetInstance): string => node ?? address ?? id;
 
 export function OverrideDialog({ name, request, instances: all, onError, onClose }: OverrideDialogProps): JSX.Element {
   const { kind, instances } = request;

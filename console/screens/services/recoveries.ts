@@ -2,7 +2,7 @@
  * Distinguishes recoveries from other deletions of a failure record, because an agent also deletes its records when it
  * stops.
  */
-import type { Change } from '../../fleet/changes.ts';
+import type { RecordedChange } from '../../fleet/changes.ts';
 import { readHealthyInstancesAt } from '../../fleet/past-instances.ts';
 import { type Bytes, toLossyText } from '../../store/bytes.ts';
 
@@ -11,7 +11,7 @@ const WRITE_GAP_MS = 5000;
 /** Checking a deletion costs one request per layout. */
 const DELETIONS_MAX = 50;
 
-export interface FailureChange extends Change {
+export interface FailureChange extends RecordedChange {
   /** For a deletion, whether the instance received traffic afterward. Undefined if the history is inconclusive. */
   readonly recovered?: boolean | undefined;
 }
@@ -21,8 +21,8 @@ export const parseInstanceId = (key: Bytes): string => toLossyText(key.slice(key
 /** Both lists must be ordered newest first. */
 export function markRecoveries(
   name: string,
-  failures: readonly Change[],
-  registered: readonly Change[],
+  failures: readonly RecordedChange[],
+  registered: readonly RecordedChange[],
 ): Promise<FailureChange[]> {
   let deletions = 0;
   return Promise.all(

@@ -7,12 +7,20 @@ import { addFindings, type JudgedRoute } from '../../../model/fleet/route-findin
 import { buildRouteStatuses, mayHaveRoutes, type RouteSources } from '../../../model/fleet/route-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { certificates } from '../../fleet/certificates.ts';
-import { isFleetLoading, mirror, nodes, parseRecord, roots, type Service, services } from '../../fleet/services.ts';
+import {
+  type FleetService,
+  isFleetLoading,
+  mirror,
+  nodes,
+  parseRecord,
+  roots,
+  services,
+} from '../../fleet/services.ts';
 import { isTrafficLoading, traffic } from '../../fleet/traffic.ts';
-import type { Mirror } from '../../store/mirror.ts';
+import type { PairMirror } from '../../store/mirror.ts';
 import { mirror as reports, templates } from '../../store/templates.ts';
 
-const isComplete = ({ state, isPartial }: Mirror): boolean => state.value === 'ready' && !isPartial;
+const isComplete = ({ state, isPartial }: PairMirror): boolean => state.value === 'ready' && !isPartial;
 
 /** The default prefixes that the user has removed from the console's service prefixes. */
 export const omittedRoots = computed(() => DEFAULT_ROOTS.filter((root) => !roots.value.includes(root)));
@@ -50,7 +58,7 @@ export const allRoutes = computed((): JudgedRoute[] | undefined =>
   isFleetLoading.value || areReportsLoading.value ? undefined : listRoutes(),
 );
 
-export function listServiceRoutes(name: string, service: Service | undefined): JudgedRoute[] {
+export function listServiceRoutes(name: string, service: FleetService | undefined): JudgedRoute[] {
   if (areReportsLoading.value || !mayHaveRoutes(service ?? { name, instances: [] }, files.value)) return [];
   return listRoutes(name);
 }

@@ -5,7 +5,7 @@ import { type JudgedRoute, listShownOutcomes } from '../../../model/fleet/route-
 import { groupBy } from '../../../model/grouping.ts';
 import type { Finding } from '../../../model/traffic/records.ts';
 import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
-import type { Service } from '../../fleet/services.ts';
+import type { FleetService } from '../../fleet/services.ts';
 import { explainUnknownFindings, findingsByService } from '../../fleet/traffic.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
@@ -16,7 +16,7 @@ import { findCertificate, listServiceRoutes } from './route-statuses.ts';
 /** Maximum number of routes to list. */
 const SHOWN_ROUTES_MAX = 64;
 
-export function Routes({ name, service }: { name: string; service: Service | undefined }): JSX.Element | null {
+export function Routes({ name, service }: { name: string; service: FleetService | undefined }): JSX.Element | null {
   const routes = listServiceRoutes(name, service);
   const matched = new Set(routes.flatMap(({ findings }) => findings));
   const unmatched = (findingsByService.value.get(name) ?? []).filter((finding) => !matched.has(finding));

@@ -14,7 +14,7 @@ import { toDisplayText, toText } from '../../store/bytes.ts';
 import { formatTimeSpan } from '../../text/quantities.ts';
 import { pluralize, t } from '../../text/text.ts';
 import type { FailureChange } from './recoveries.ts';
-import type { OverrideChange, ServiceHistory } from './service-history.ts';
+import type { OverrideTransition, ServiceHistory } from './service-history.ts';
 
 interface ServiceEvent {
   readonly id: string;
@@ -127,7 +127,7 @@ function listEditEvents({ reads }: ServiceHistory): ServiceEvent[] {
   });
 }
 
-function toOverrideEvents({ change, id, before, after }: OverrideChange): ServiceEvent[] {
+function toOverrideEvents({ change, id, before, after }: OverrideTransition): ServiceEvent[] {
   if (change.time === undefined) return [];
   const colon = id.indexOf(':');
   const place = colon > 0 ? id.slice(0, colon) : id;

@@ -6,15 +6,15 @@ import { useEffect, useState } from 'preact/hooks';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import { OVERRIDES_PREFIX, type Override } from '../../../model/services/override.ts';
 import { readChangeValues } from '../../fleet/change-details.ts';
-import { type Change, readChanges, userChanges } from '../../fleet/changes.ts';
-import { prefixes, type Service } from '../../fleet/services.ts';
+import { type RecordedChange, readChanges, userChanges } from '../../fleet/changes.ts';
+import { type FleetService, prefixes } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { parseEffectiveOverride } from '../../store/overrides.ts';
 import { type FailureChange, markRecoveries } from './recoveries.ts';
 
 /** An operator's change to an override, with the effective override before and after it. */
-export interface OverrideChange {
-  readonly change: Change;
+export interface OverrideTransition {
+  readonly change: RecordedChange;
   readonly id: string;
   readonly before: Override;
   readonly after: Override;
@@ -22,16 +22,16 @@ export interface OverrideChange {
 
 export interface ServiceHistory {
   /** Changes to the instances' registration keys. All lists are ordered newest first. */
-  readonly registered: readonly Change[];
+  readonly registered: readonly RecordedChange[];
   /**
    * A failure record is created when an instance becomes unhealthy, and deleted when it recovers or its agent stops.
    */
   readonly failures: readonly FailureChange[];
   /** `registered` and `failures` are complete from this time onward. */
   readonly completeSince: number;
-  readonly decided: readonly OverrideChange[];
+  readonly decided: readonly OverrideTransition[];
   /** The latest change to each key that the service reads. */
-  readonly reads: readonly Change[];
+  readonly reads: readonly RecordedChange[];
   /** Whether `reads` was truncated. */
   readonly readsMore: boolean;
 }
@@ -54,7 +54,11 @@ const PREFIXES_MAX = 10;
 const SETTLE_MS = 300;
 
 /** `keys` lists the keys that the service reads. An entry with a trailing slash is a prefix. */
-export function useServiceHistory(name: string, service: Service | undefined, keys: readonly string[]): ServiceHistory {
+export function useServiceHistory(
+  name: string,
+  service: FleetService | undefined,
+  keys: readonly string[],
+): ServiceHistory {
   const [history, setHistory] = useState(EMPTY_HISTORY);
   const newest = userChanges.value.find(({ key }) => matchesAnyKey(toText(key) ?? '', keys))?.revision;
   useEffect(() => {
@@ -84,7 +88,7 @@ async function readServiceHistory(name: string, keys: readonly string[]): Promis
     Promise.all(keys.slice(0, PREFIXES_MAX).map((key) => readChangePage(fromText(key), !key.endsWith('/')))),
   ]);
   const decided = await Promise.all(overrides.changes.slice(0, OVERRIDE_CHANGES_MAX).map(readOverrideChange));
-  const last = new Map<Bytes, Change>();
+  const last = new Map<Bytes, RecordedChange>();
   for (const change of mergeNewestFirst(reads)) if (!last.has(change.key)) last.set(change.key, change);
   return {
     registered: mergeNewestFirst(registered),
@@ -98,7 +102,7 @@ async function readServiceHistory(name: string, keys: readonly string[]): Promis
 
 type Page = Awaited<ReturnType<typeof readChanges>> & Pick<ServiceHistory, 'completeSince'>;
 
-const mergeNewestFirst = (pages: readonly Page[]): Change[] =>
+const mergeNewestFirst = (pages: readonly Page[]): RecordedChange[] =>
   pages.flatMap(({ changes }) => changes).sort((a, b) => b.revision - a.revision);
 
 /** Returns an empty page if the user lacks read permission or the store keeps no history. */
@@ -109,7 +113,7 @@ async function readChangePage(prefix: Bytes, isKey = false): Promise<Page> {
   );
 }
 
-async function readOverrideChange(change: Change): Promise<OverrideChange | undefined> {
+async function readOverrideChange(change: RecordedChange): Promise<OverrideTransition | undefined> {
   try {
     const [before, after] = await readChangeValues(change);
     const key = toText(change.key) ?? '';

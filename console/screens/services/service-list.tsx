@@ -6,7 +6,7 @@ import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { Ticks } from '../../components/ticks.tsx';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
-import { countTicks, type Service, services } from '../../fleet/services.ts';
+import { countTicks, type FleetService, services } from '../../fleet/services.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
@@ -51,7 +51,7 @@ export function ServiceList({ chosen: selected }: { chosen: string | undefined }
 }
 
 interface ListProps {
-  readonly all: readonly Service[];
+  readonly all: readonly FleetService[];
   readonly selected: string | undefined;
 }
 
@@ -140,7 +140,7 @@ function OutlierRow({ entry, isOpen }: { entry: Outlier; isOpen: boolean }): JSX
 }
 
 interface RowProps {
-  readonly service: Service;
+  readonly service: FleetService;
   readonly isOpen: boolean;
   readonly isFailing?: boolean;
   readonly children: ComponentChildren;

@@ -11,7 +11,7 @@ import { quorum } from '../../fleet/members.ts';
 import { toPlainText } from '../../fleet/phrase.ts';
 import { ProblemBanner } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
-import type { Service } from '../../fleet/services.ts';
+import type { FleetService } from '../../fleet/services.ts';
 import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
@@ -30,7 +30,7 @@ import { UsedBy } from './used-by.tsx';
 
 const NO_KEYS: readonly string[] = [];
 
-export function ServicePane({ name, service }: { name: string; service: Service | undefined }): JSX.Element {
+export function ServicePane({ name, service }: { name: string; service: FleetService | undefined }): JSX.Element {
   const [request, setRequest] = useState<OverrideRequest>();
   const [error, setError] = useState<unknown>();
   const keys = keysRead.value.get(name) ?? NO_KEYS;
@@ -75,7 +75,7 @@ export function ServicePane({ name, service }: { name: string; service: Service 
 
 interface ServiceStatusProps {
   readonly name: string;
-  readonly service: Service | undefined;
+  readonly service: FleetService | undefined;
   readonly onAsk: ((question: OverrideRequest) => void) | undefined;
 }
 
@@ -127,7 +127,7 @@ const COLUMNS = ['zone', 'weight'];
 /** Maximum number of distinct values listed per attribute. */
 const VALUES_MAX = 8;
 
-function ServiceAttributes({ service: { instances } }: { service: Service }): JSX.Element | null {
+function ServiceAttributes({ service: { instances } }: { service: FleetService }): JSX.Element | null {
   const key = instances.find(({ keys }) => keys.length > 0)?.keys[0];
   if (key === undefined) return null;
   const first = fromText(key);

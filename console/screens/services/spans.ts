@@ -1,10 +1,10 @@
 /** Converts an instance's recent health history into time spans for drawing. */
-import type { Instance } from '../../fleet/services.ts';
+import type { FleetInstance } from '../../fleet/services.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { parseInstanceId } from './recoveries.ts';
 import type { ServiceHistory } from './service-history.ts';
 
-export interface Span {
+interface Span {
   readonly kind: 'ok' | 'bad' | 'off';
   /** Unix time in milliseconds. */
   readonly from: number;
@@ -18,7 +18,7 @@ export interface HealthTimeline {
 }
 
 export function buildTimeline(
-  { id, state, since }: Instance,
+  { id, state, since }: FleetInstance,
   past: ServiceHistory,
   from: number,
   now: number,

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { InstanceState } from '../../../model/fleet/instance-status.ts';
 import { Icon, type Shape } from '../../components/icon.tsx';
-import { type Instance, isFlapping } from '../../fleet/services.ts';
+import { type FleetInstance, isFlapping } from '../../fleet/services.ts';
 import { t } from '../../text/text.ts';
 
 /** These labels are passed to `t`, which looks up translations by value. */
@@ -17,7 +17,7 @@ const STATE_BADGES: Readonly<Record<InstanceState | 'flapping', readonly [Shape,
   starting: ['wait', 'Starting', ''],
 };
 
-export function StateBadge({ instance }: { instance: Instance }): JSX.Element {
+export function StateBadge({ instance }: { instance: FleetInstance }): JSX.Element {
   const state = instance.state === 'up' && isFlapping(instance) ? 'flapping' : instance.state;
   const [shape, label, color] = STATE_BADGES[state];
   return (

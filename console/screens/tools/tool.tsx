@@ -7,7 +7,7 @@ import { t } from '../../text/text.ts';
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
 const REASON_LENGTH_MAX = 170;
 
-export interface Task {
+interface Task {
   readonly state: string;
   readonly busy: boolean;
   readonly error: unknown;

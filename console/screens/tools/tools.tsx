@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
-import { type Call, formatCallCommands, joinCallCommands } from '../../store/call-commands.ts';
+import { formatCallCommands, type GatewayCall, joinCallCommands } from '../../store/call-commands.ts';
 import { formatExportCommands } from '../../store/commands.ts';
 import { revision } from '../../store/live.ts';
 import { isRoot, readableRanges, writableRanges } from '../../store/permissions.ts';
@@ -12,7 +12,7 @@ import { rpc } from '../../store/session.ts';
 import {
   buildImportCalls,
   exportPrefix,
-  type Plan,
+  type ImportPlan,
   planImport,
   readSnapshot,
   runImport,
@@ -93,7 +93,7 @@ const LISTED_KEYS_MAX = 8;
 
 function Import(): JSX.Element {
   const work = useTask();
-  const [plan, setPlan] = useState<Plan>();
+  const [plan, setPlan] = useState<ImportPlan>();
   const [reason, setReason] = useState('');
   const choose = (event: Event) => {
     const [file] = (event.currentTarget as HTMLInputElement).files ?? [];
@@ -179,7 +179,7 @@ function Snapshot(): JSX.Element {
   );
 }
 
-const buildCompactionCall = (form: FormData): Call => ({
+const buildCompactionCall = (form: FormData): GatewayCall => ({
   path: 'kv/compaction',
   request: { revision: form.get('revision') },
 });

@@ -3,7 +3,7 @@ import { signal } from '@preact/signals';
 import type { Pair } from '../../store/keys.ts';
 import { rpc } from '../../store/session.ts';
 
-export interface Authorship {
+interface Authorship {
   /** Unix time in milliseconds. */
   readonly time: number;
   /** Empty if the client gave no name. */

@@ -3,9 +3,9 @@
  */
 import { signal } from '@preact/signals';
 import { type Bytes, prefixEnd, toDisplayText } from '../../store/bytes.ts';
-import { type Change, revision, watch } from '../../store/live.ts';
+import { type PairChange, revision, watch } from '../../store/live.ts';
 
-export interface Event extends Change {
+export interface ObservedChange extends PairChange {
   readonly id: number;
   /** When the event was received. Undefined if the change predates the watch. */
   readonly at: number | undefined;
@@ -30,7 +30,7 @@ export const running = signal(false);
 export const isCaughtUp = signal(false);
 export const paused = signal(false);
 /** Newest first. */
-export const events = signal<readonly Event[]>([]);
+export const events = signal<readonly ObservedChange[]>([]);
 export const pendingCount = signal(0);
 export const totalCount = signal(0);
 /** Changes that were counted but not received, because there were too many. */
@@ -41,7 +41,7 @@ export const watchNotice = signal<
 >(undefined);
 
 /** Events that have not been displayed yet, newest first. */
-let bufferedEvents: Event[] = [];
+let bufferedEvents: ObservedChange[] = [];
 /** Number of changes since the last screen update. */
 let bufferedCount = 0;
 /** Number of changes skipped since the last screen update. */
@@ -103,9 +103,9 @@ export function setPaused(on: boolean): void {
   if (!on) flush();
 }
 
-function bufferChanges(changes: readonly Change[], _revision: number, omitted: number): void {
+function bufferChanges(changes: readonly PairChange[], _revision: number, omitted: number): void {
   const now = Date.now();
-  const isNew = ({ pair }: Change) => pair.modRevision > startRevision;
+  const isNew = ({ pair }: PairChange) => pair.modRevision > startRevision;
   rateSamples.push({ at: now, n: changes.filter(isNew).length + omitted });
   const latest = changes
     .slice(-EVENTS_MAX)
@@ -132,10 +132,10 @@ function flush(): void {
 }
 
 /** Caches each event's searchable text, because the filter rescans all events whenever a new one arrives. */
-const searchTextCache = new WeakMap<Event, string>();
+const searchTextCache = new WeakMap<ObservedChange, string>();
 
 /** `query` must be lowercase. */
-export function matchesQuery(event: Event, query: string): boolean {
+export function matchesQuery(event: ObservedChange, query: string): boolean {
   let text = searchTextCache.get(event);
   if (text === undefined) {
     text = `${toDisplayText(event.pair.key)} ${event.pair.value}`.toLowerCase();

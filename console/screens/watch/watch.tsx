@@ -14,10 +14,10 @@ import { formatNumber, formatTime, pluralize, t } from '../../text/text.ts';
 import { getAuthorship, queueAuthorLookup } from './authors.ts';
 import {
   EVENTS_MAX,
-  type Event,
   events,
   isCaughtUp,
   matchesQuery,
+  type ObservedChange,
   paused,
   pendingCount,
   prefix,
@@ -172,7 +172,7 @@ function describeWatchState(): string {
   return parts.join(' · ');
 }
 
-function Row({ event }: { event: Event }): JSX.Element {
+function Row({ event }: { event: ObservedChange }): JSX.Element {
   const { type, pair, at } = event;
   useEffect(() => queueAuthorLookup(pair), []);
   const authorship = getAuthorship(pair);

@@ -15,8 +15,8 @@ import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../../mode
 import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { ChangeWriter } from '../../changes/change-writer.ts';
-import type { Change, DesiredEntry } from '../../changes/changes.ts';
-import { EXIT_HAS_CHANGES, pluralize, type ShowFlags, writeChanges } from '../../changes/plan.ts';
+import type { DesiredEntry, KeyEdit } from '../../changes/changes.ts';
+import { EXIT_HAS_CHANGES, type PlanDisplayFlags, pluralize, writeChanges } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
@@ -30,7 +30,7 @@ import {
   parseAutoPromoteFlags,
 } from '../releases/auto-promote.ts';
 import { rethrowForUser } from '../releases/errors.ts';
-import type { Outcome } from '../releases/outcome.ts';
+import type { PublishOutcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
 import { loadConfiguration } from '../releases/releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from '../releases/wait.ts';
@@ -41,7 +41,7 @@ import { ApplyOutput } from './output.ts';
 import { OwnershipStore } from './ownership.ts';
 import { PrunedKeyList } from './pruned-keys.ts';
 
-interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags, WaitFlags {
+interface ApplyFlags extends MappingFlags, PlanDisplayFlags, AutoPromoteFlags, WaitFlags {
   prefix: string;
   name: string;
   plan?: boolean;
@@ -162,7 +162,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     await writeRecords();
     return { writes };
   }
-  const start = async (lease: bigint): Promise<Outcome> => {
+  const start = async (lease: bigint): Promise<PublishOutcome> => {
     const outcome = await publish(lease);
     output.showRelease(outcome);
     await writeRecords();
@@ -187,9 +187,9 @@ function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
 async function prepareRelease(
   context: Context,
   prefix: ByteString,
-  changes: readonly Change[],
+  changes: readonly KeyEdit[],
   flags: ApplyFlags,
-): Promise<((lease: bigint) => Promise<Outcome>) | undefined> {
+): Promise<((lease: bigint) => Promise<PublishOutcome>) | undefined> {
   const configuration = await loadConfiguration(context, prefix);
   const planned = changes.map(({ key, before, after }) => {
     return { key, before: before && toEntry(before), value: after && toByteString(after.value), lease: after?.lease };
@@ -247,7 +247,7 @@ async function planApply(
   });
 }
 
-function* splitIntoSteps(changes: readonly Change[]): Generator<{ changes: readonly Change[] }, void> {
+function* splitIntoSteps(changes: readonly KeyEdit[]): Generator<{ changes: readonly KeyEdit[] }, void> {
   for (let at = 0; at < changes.length; at += CHANGES_PER_STEP) {
     yield { changes: changes.slice(at, at + CHANGES_PER_STEP) };
   }

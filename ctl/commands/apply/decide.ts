@@ -4,15 +4,15 @@
  */
 import type { KeyValue } from '../../../client/index.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
-import { type Change, computeChange, type DesiredEntry } from '../../changes/changes.ts';
+import { computeChange, type DesiredEntry, type KeyEdit } from '../../changes/changes.ts';
 import type { Conflict } from '../../changes/conflicts.ts';
 import { hashValue, type OwnershipRecord, type OwnershipStore } from './ownership.ts';
 
 export interface ApplyPlan {
-  changes: Change[];
+  changes: KeyEdit[];
   conflicts: Conflict[];
   /** Ownership record updates for keys that are themselves unchanged. */
-  records: Change[];
+  records: KeyEdit[];
   /** Keys written by `apply` whose ownership record is being removed. */
   prunedKeys: ByteString[];
   unchanged: number;
@@ -54,7 +54,7 @@ export function computeApplyPlan({
     unprunedCount: 0,
     unmanagedCount: 0,
   };
-  const add = (change: Change, conflictReason: string | undefined) => {
+  const add = (change: KeyEdit, conflictReason: string | undefined) => {
     if (conflictReason === undefined || force) decision.changes.push(change);
     else decision.conflicts.push({ change, why: conflictReason });
   };

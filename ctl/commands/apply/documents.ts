@@ -4,7 +4,7 @@ import type { SourceDocument } from '../../../lib/formats/documents/document.ts'
 import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { parseSourceDocuments } from '../../../lib/formats/documents/read.ts';
 import { toErrorMessage } from '../../../lib/log/log.ts';
-import { createCollisionResolver, type Entry, findShadowedValue } from '../../../model/config/document.ts';
+import { createCollisionResolver, type DocumentEntry, findShadowedValue } from '../../../model/config/document.ts';
 import { formatPropertyName } from '../../../model/config/key-path.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 
@@ -23,7 +23,7 @@ export function throwAtLine(path: string, line: number, reason: string): never {
 }
 
 /** Rejects excessive nesting and conflicting names, which can only arise from dotted property names. */
-export function checkEntries(entries: Entry[], path: string, line: number): Entry[] {
+export function checkEntries(entries: DocumentEntry[], path: string, line: number): DocumentEntry[] {
   if (entries.some(({ steps }) => steps.length > DEPTH_MAX))
     throwAtLine(path, line, `the document has ${TOO_DEEP_MESSAGE}`);
   const hidden = findShadowedValue(entries.map(createCollisionResolver(entries)));

@@ -3,7 +3,7 @@ import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { parseSourceDocuments } from '../../../lib/formats/documents/read.ts';
 import { parseValues } from '../../../lib/formats/value-file.ts';
 import { toErrorMessage } from '../../../lib/log/log.ts';
-import { createCollisionResolver, type Entry, listEntries, toKeys } from '../../../model/config/document.ts';
+import { createCollisionResolver, type DocumentEntry, listEntries, toKeys } from '../../../model/config/document.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 import { checkEntries, parseDocuments, throwAtLine, type WarningCallback } from './documents.ts';
@@ -51,7 +51,7 @@ function describeDataLoss(path: string, bytes: Uint8Array, keys: ReadonlyMap<str
   }
   const [first, ...others] = documents;
   const entries = listEntries(first?.root ?? null, 'literal');
-  const describe = ({ steps, marker, value }: Entry, at: number): string | [] => {
+  const describe = ({ steps, marker, value }: DocumentEntry, at: number): string | [] => {
     const names = steps.map(({ name }) => name);
     const key = names.join('/');
     if (marker === 'list' && isInside(entries[at + 1], names)) return [];
@@ -68,5 +68,5 @@ function describeDataLoss(path: string, bytes: Uint8Array, keys: ReadonlyMap<str
   ];
 }
 
-const isInside = (entry: Entry | undefined, names: readonly string[]): boolean =>
+const isInside = (entry: DocumentEntry | undefined, names: readonly string[]): boolean =>
   names.every((name, at) => entry?.steps[at]?.name === name);

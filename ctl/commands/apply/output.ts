@@ -3,20 +3,20 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { changeToJson, formatDisplayKey } from '../../changes/change-format.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
-import { pluralize, type ShowFlags, showPlan } from '../../changes/plan.ts';
+import { type PlanDisplayFlags, pluralize, showPlan } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { type Outcome, showOutcome } from '../releases/outcome.ts';
+import { type PublishOutcome, showOutcome } from '../releases/outcome.ts';
 import type { ApplyPlan } from './decide.ts';
 
 export class ApplyOutput {
   readonly #context: Context;
   readonly #prefix: ByteString;
   readonly #plan: ApplyPlan;
-  readonly #flags: ShowFlags;
+  readonly #flags: PlanDisplayFlags;
   readonly #isJson: boolean;
 
-  constructor(context: Context, prefix: ByteString, decision: ApplyPlan, flags: ShowFlags) {
+  constructor(context: Context, prefix: ByteString, decision: ApplyPlan, flags: PlanDisplayFlags) {
     this.#context = context;
     this.#prefix = prefix;
     this.#plan = decision;
@@ -47,7 +47,7 @@ export class ApplyOutput {
     else if (text !== undefined) this.#context.print(text);
   }
 
-  showRelease(outcome: Outcome): void {
+  showRelease(outcome: PublishOutcome): void {
     const { release } = outcome;
     if (this.#isJson) this.#printJson(release, outcome.kind === 'canary' ? outcome.selection.names : []);
     else if (outcome.kind === 'canary') showOutcome(this.#context, this.#prefix, outcome, { known: true });

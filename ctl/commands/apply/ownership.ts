@@ -11,7 +11,7 @@ import { del, put } from '../../../client/kv/txn.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { parseObjectOrEmpty, stringifyScalar } from '../../../model/json.ts';
 import { formatAppliedPrefix, formatAppliedRecord } from '../../../model/releases/applied.ts';
-import type { Change } from '../../changes/changes.ts';
+import type { KeyEdit } from '../../changes/changes.ts';
 import type { Context } from '../../context/context.ts';
 
 export interface OwnershipRecord {
@@ -46,14 +46,14 @@ export class OwnershipStore {
   }
 
   /** Builds the record update to include in the same transaction as the change. */
-  buildRecordOp({ key, after }: Change): RequestOp {
+  buildRecordOp({ key, after }: KeyEdit): RequestOp {
     const record = this.#toRecordKey(key);
     if (after === undefined) return del({ key: record });
     return put({ key: record }, encodeRecord(hashValue(after.value), true));
   }
 
   /** Builds a change that affects only the record. An undefined `hash` deletes the record. */
-  buildRecordChange(key: ByteString, before: OwnershipRecord | undefined, hash: string | undefined): Change {
+  buildRecordChange(key: ByteString, before: OwnershipRecord | undefined, hash: string | undefined): KeyEdit {
     const record = this.#toRecordKey(key);
     const value = hash === undefined ? undefined : encodeRecord(hash, before?.written ?? false);
     return { key: record, before: before?.pair, after: value && { key: record, value, lease: 0n } };

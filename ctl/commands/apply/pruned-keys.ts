@@ -9,7 +9,7 @@ import { formatReleaseKey } from '../../../model/releases/key-layout.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getStableRelease } from '../../../model/releases/state.ts';
 import { decodeValues, type Values } from '../../../model/releases/values.ts';
-import { type Entry, listEntries, readIfPermitted } from '../../../model/store.ts';
+import { listEntries, readIfPermitted, type StoreEntry } from '../../../model/store.ts';
 import type { Context } from '../../context/context.ts';
 import { openReader, openStore } from '../releases/releases.ts';
 import { hashValue, type OwnershipRecord } from './ownership.ts';
@@ -51,14 +51,14 @@ export class PrunedKeyList {
   }
 
   /** Returns ownership records for the listed keys that a rollback restored to a value from before their deletion. */
-  async findRestored(entries: readonly Entry[], revision: number): Promise<Map<ByteString, OwnershipRecord>> {
+  async findRestored(entries: readonly StoreEntry[], revision: number): Promise<Map<ByteString, OwnershipRecord>> {
     const restored = new Map<ByteString, OwnershipRecord>();
     const candidates = entries.filter(({ key }) => this.#releases.has(key));
     if (candidates.length === 0) return restored;
     const store = openStore(this.#context);
     const listing = listEntries(store, RELEASES_PREFIX + this.#prefix, { revision, keysOnly: true });
     const releases = ((await readIfPermitted(store, listing)) ?? []).sort((a, b) => a.modRevision - b.modRevision);
-    const rollbacks = new Map<Entry, Rollback | undefined>();
+    const rollbacks = new Map<StoreEntry, Rollback | undefined>();
     for (const { key, createRevision } of candidates) {
       // A large rollback writes its keys before its release record.
       const release = releases.find(({ modRevision }) => modRevision >= createRevision);

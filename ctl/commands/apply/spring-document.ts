@@ -1,16 +1,16 @@
 /** Parses one document of a Spring configuration file into its settings and the profiles that activate it. */
-import { type Entry, listEntries } from '../../../model/config/document.ts';
+import { type DocumentEntry, listEntries } from '../../../model/config/document.ts';
 import { formatKey, formatPropertyName } from '../../../model/config/key-path.ts';
 import { checkEntries, parseDocuments, throwAtLine, type WarningCallback } from './documents.ts';
 
 /** Settings indexed by key. A list counts as a single setting because Spring never merges lists. */
-export type Settings = ReadonlyMap<string, readonly Entry[]>;
+export type SpringSettings = ReadonlyMap<string, readonly DocumentEntry[]>;
 
 export interface SpringDocument {
   readonly line: number;
   /** The document is active if any of these profiles is. An empty list means that it is always active. */
   readonly profiles: readonly string[];
-  readonly settings: Settings;
+  readonly settings: SpringSettings;
 }
 
 /** Also matches `spring.profiles`, the syntax used before Spring Boot 2.4. */
@@ -19,7 +19,7 @@ const ON_CLOUD_PLATFORM_PATTERN = /^spring\.config\.activate\.on[-_]?cloud[-_]?p
 const IMPORT_DIRECTIVE = /^spring\.(?:config\.import|profiles\.(?:include|group))\b/;
 const PROFILE_NAME = /^[\p{L}\p{N}_.+@-]+$/u;
 
-export const isActivation = ({ steps }: Entry): boolean => ON_PROFILE_PATTERN.test(formatPropertyName(steps));
+export const isActivation = ({ steps }: DocumentEntry): boolean => ON_PROFILE_PATTERN.test(formatPropertyName(steps));
 
 export function parseSpringDocuments(path: string, bytes: Uint8Array, warn: WarningCallback): SpringDocument[] {
   return parseDocuments(path, bytes, true).map(({ root, line }) => {
@@ -50,9 +50,9 @@ export function parseSpringDocuments(path: string, bytes: Uint8Array, warn: Warn
   });
 }
 
-function groupSettings(entries: readonly Entry[]): Settings {
+function groupSettings(entries: readonly DocumentEntry[]): SpringSettings {
   const lists = new Set(entries.filter(({ marker }) => marker === 'list').map(({ steps }) => formatKey({ steps })));
-  const settings = new Map<string, Entry[]>();
+  const settings = new Map<string, DocumentEntry[]>();
   for (const entry of entries) {
     const paths = entry.steps.map((_, at, steps) => formatKey({ steps: steps.slice(0, at + 1) }));
     const list = paths.find((path) => lists.has(path));

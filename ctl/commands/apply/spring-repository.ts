@@ -2,7 +2,7 @@
 import { basename, extname } from 'node:path';
 import { createCollisionResolver, toKeys } from '../../../model/config/document.ts';
 import { throwAtLine, type WarningCallback } from './documents.ts';
-import { parseSpringDocuments, type Settings, type SpringDocument } from './spring-document.ts';
+import { parseSpringDocuments, type SpringDocument, type SpringSettings } from './spring-document.ts';
 
 const SHARED_APP = 'application';
 /** In increasing order of precedence. */
@@ -106,12 +106,12 @@ function splitName(stem: string): Required<SpringTarget>[] {
  * Roster ranks every profile above every base prefix, whereas Spring ranks a file's documents together. Where the two
  * orders disagree, the value that wins in Spring is repeated under the profile's prefix.
  */
-function buildLayers(sources: readonly SpringSource[]): Map<string, Settings> {
+function buildLayers(sources: readonly SpringSource[]): Map<string, SpringSettings> {
   const rank = ({ app, isProfileFile }: SpringSource): number => 2 * Number(isProfileFile) + Number(app !== SHARED_APP);
   const ranked = sources.toSorted((a, b) => rank(a) - rank(b));
-  const select = (test: (source: SpringSource) => boolean): Settings =>
+  const select = (test: (source: SpringSource) => boolean): SpringSettings =>
     mergeSettings(ranked.filter(test).map(({ settings }) => settings));
-  const layers = new Map<string, Settings>();
+  const layers = new Map<string, SpringSettings>();
   for (const app of new Set([SHARED_APP, ...sources.map((source) => source.app)])) {
     const applies = (source: SpringSource): boolean => source.app === app || source.app === SHARED_APP;
     layers.set(
@@ -134,4 +134,5 @@ function buildLayers(sources: readonly SpringSource[]): Map<string, Settings> {
   return layers;
 }
 
-const mergeSettings = (all: readonly Settings[]): Settings => new Map(all.flatMap((settings) => [...settings]));
+const mergeSettings = (all: readonly SpringSettings[]): SpringSettings =>
+  new Map(all.flatMap((settings) => [...settings]));

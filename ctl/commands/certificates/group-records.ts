@@ -28,7 +28,7 @@ export interface GroupFlags {
   readonly secretKeyFile?: string;
 }
 
-export interface StoredRecord {
+export interface StoredGroupRecord {
   /** Relative to the group's prefix. May contain any character. */
   readonly path: string;
   readonly pair: KeyValue;
@@ -36,7 +36,7 @@ export interface StoredRecord {
 }
 
 /** Returns the record to write, `remove`, or undefined to leave the key as it is. */
-export type Edit = (stored: StoredRecord | undefined) => GroupRecord | 'remove' | undefined;
+type Edit = (stored: StoredGroupRecord | undefined) => GroupRecord | 'remove' | undefined;
 
 export const formatGroupFlag = (group: string): string => (group === DEFAULT_GROUP ? '' : ` --group ${group}`);
 
@@ -74,14 +74,14 @@ export class GroupRecords {
     return new GroupRecords(context, group, { file, name, cipher: new RecordCipher(keys, group) });
   }
 
-  async list(): Promise<StoredRecord[]> {
+  async list(): Promise<StoredGroupRecord[]> {
     const { client, call } = this.#context;
     const { kvs } = await readAll(client, prefixRange(this.#prefix), call).catch(this.#explainDenial);
     return kvs.map((pair) => this.#decrypt(pair));
   }
 
   /** Rejects if the key file is not the group's, because its load balancers would ignore what it encrypts. */
-  async listWithMatchingKey(): Promise<StoredRecord[]> {
+  async listWithMatchingKey(): Promise<StoredGroupRecord[]> {
     const all = await this.list();
     const unreadable = all.filter(
       ({ path, record }) => record instanceof InvalidRecord && isPathOf(path, 'imported', 'acme', 'account'),
@@ -90,9 +90,9 @@ export class GroupRecords {
     return all;
   }
 
-  createUnreadableError(unreadable: readonly StoredRecord[]): CommandError {
+  createUnreadableError(unreadable: readonly StoredGroupRecord[]): CommandError {
     const count = formatQuantity(unreadable.length, 'record');
-    const [{ path, record }] = unreadable as [StoredRecord];
+    const [{ path, record }] = unreadable as [StoredGroupRecord];
     const example = record instanceof InvalidRecord ? `\n  ${quote(path)}: ${record.reason}` : '';
     const error = new CommandError(`${this.#keyFile} cannot decrypt ${count} of group ${this.group}${example}`);
     error.hint =
@@ -106,7 +106,7 @@ export class GroupRecords {
    * Applies `edit` with compare-and-swap, and again to the latest record after a conflict.
    * `target` is a path if the key is not known to exist. Returns whether the key was changed.
    */
-  async update(target: RecordPath | StoredRecord, edit: Edit): Promise<boolean> {
+  async update(target: RecordPath | StoredGroupRecord, edit: Edit): Promise<boolean> {
     const { client, call } = this.#context;
     const isNew = typeof target === 'string';
     const key = isNew ? this.#prefix + target : { key: target.pair.key };
@@ -130,13 +130,13 @@ export class GroupRecords {
   }
 
   /** Throws instead of letting a caller overwrite a record that it cannot read. */
-  requireReadable(stored: StoredRecord | undefined): GroupRecord | undefined {
+  requireReadable(stored: StoredGroupRecord | undefined): GroupRecord | undefined {
     if (stored === undefined) return undefined;
     if (stored.record instanceof InvalidRecord) throw this.createUnreadableError([stored]);
     return stored.record;
   }
 
-  #decrypt(pair: KeyValue): StoredRecord {
+  #decrypt(pair: KeyValue): StoredGroupRecord {
     const key = byteStringToUtf8(pair.key);
     const path = parseRecordKey(key)?.path;
     const record =
@@ -155,7 +155,7 @@ export class GroupRecords {
 }
 
 /** Returns the certificate in a record, unless it has been deleted. */
-export function findCertificate({ record }: StoredRecord): StoredCertificate | undefined {
+export function findCertificate({ record }: StoredGroupRecord): StoredCertificate | undefined {
   if (record instanceof InvalidRecord || !isRecordOfKind(record, 'imported', 'acme')) return undefined;
   return record.content.current;
 }

@@ -6,7 +6,13 @@ import { replaceValue } from '../../../model/certificates/register.ts';
 import { CommandError, type Context, Exit, type Io } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { formatNameList, isJson, quote } from '../services/format.ts';
-import { findCertificate, formatGroupFlag, type GroupFlags, GroupRecords, type StoredRecord } from './group-records.ts';
+import {
+  findCertificate,
+  formatGroupFlag,
+  type GroupFlags,
+  GroupRecords,
+  type StoredGroupRecord,
+} from './group-records.ts';
 import { type CertificatePaths, createImportError, type FoundCertificate, readCertificates } from './read-files.ts';
 
 /** Limit on a chain with its key. A certificate with 250 names and 4,096-bit RSA keys needs about half. */
@@ -108,7 +114,7 @@ function checkCertificate({ file, names, pem, validFromMs, validToMs }: FoundCer
 async function store(
   records: GroupRecords,
   path: RecordPath<'imported'>,
-  known: StoredRecord | undefined,
+  known: StoredGroupRecord | undefined,
   { pem, names, validFromMs, validToMs }: FoundCertificate,
 ): Promise<Outcome> {
   let outcome: Outcome = 'unchanged';

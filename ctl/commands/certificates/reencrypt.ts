@@ -6,14 +6,14 @@ import { InvalidRecord } from '../../../model/invalid-record.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatQuantity, isJson } from '../services/format.ts';
-import { type GroupFlags, GroupRecords, type StoredRecord } from './group-records.ts';
+import { type GroupFlags, GroupRecords, type StoredGroupRecord } from './group-records.ts';
 
 export async function reencryptRecords(context: Context, flags: GroupFlags): Promise<void> {
   const json = isJson(context);
   const records = await GroupRecords.open(context, flags);
   const { group, keyName: key } = records;
   const rewritten: string[] = [];
-  const unreadable: StoredRecord[] = [];
+  const unreadable: StoredGroupRecord[] = [];
   for (const known of await records.list()) {
     // A renderer rewrites its own leased record.
     if (isPathOf(known.path, 'members')) continue;

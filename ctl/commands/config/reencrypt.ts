@@ -7,7 +7,7 @@ import { splitIntoChunks } from '../../../model/nested-writes.ts';
 import { findReservedPrefix } from '../../../model/prefixes.ts';
 import { loadManagedPredicate } from '../../../model/releases/applied.ts';
 import { listAncestors } from '../../../model/releases/key-layout.ts';
-import { type Change, findDrift } from '../../../model/releases/plan.ts';
+import { findDrift, type PlannedChange } from '../../../model/releases/plan.ts';
 import {
   assertNoCanary,
   CHANGES_MAX,
@@ -15,7 +15,7 @@ import {
   prepareRelease,
   validatePublication,
 } from '../../../model/releases/publication.ts';
-import { type Entry, readIfPermitted } from '../../../model/store.ts';
+import { readIfPermitted, type StoreEntry } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { EXIT_HAS_CHANGES, pluralize } from '../../changes/plan.ts';
 import { warnIfDenied } from '../../changes/preview.ts';
@@ -27,7 +27,7 @@ import { rethrowForUser } from '../releases/errors.ts';
 import { getAuthor } from '../releases/publish.ts';
 import { loadConfiguration, openReader, openStore } from '../releases/releases.ts';
 
-type Reencryption = Change & { readonly before: Entry };
+type Reencryption = PlannedChange & { readonly before: StoreEntry };
 
 export async function reencrypt(context: Context, text: string, keys: SecretKeys, isPlan: boolean): Promise<void> {
   const { format } = context.globals;
@@ -90,7 +90,7 @@ const toJsonKey = (key: ByteText): string => encodeJsonKey(byteStringToText(key)
  * Returns the released prefixes that contain the entries. Rejects during a canary, because promoting it could restore
  * values encrypted with an old key.
  */
-async function findReleasedPrefixes(context: Context, entries: readonly Entry[]): Promise<ByteText[]> {
+async function findReleasedPrefixes(context: Context, entries: readonly StoreEntry[]): Promise<ByteText[]> {
   const released: ByteText[] = [];
   for (const prefix of new Set(entries.flatMap(({ key }) => listAncestors(`${key}/`)))) {
     if (released.some((outer) => prefix.startsWith(outer))) continue;
@@ -102,7 +102,7 @@ async function findReleasedPrefixes(context: Context, entries: readonly Entry[])
   return released;
 }
 
-async function planReencryptions(context: Context, prefix: ByteText, entries: readonly Entry[], keys: SecretKeys) {
+async function planReencryptions(context: Context, prefix: ByteText, entries: readonly StoreEntry[], keys: SecretKeys) {
   const store = openStore(context);
   const isManaged = await readIfPermitted(store, loadManagedPredicate(store, prefix));
   if (isManaged === undefined)
@@ -135,7 +135,7 @@ async function planReencryptions(context: Context, prefix: ByteText, entries: re
 async function publish(
   context: Context,
   prefix: ByteText,
-  changes: readonly Change[],
+  changes: readonly PlannedChange[],
   message: string,
   isPlan: boolean,
 ): Promise<{ release: number; drift: number }> {

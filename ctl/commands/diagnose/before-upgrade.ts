@@ -3,9 +3,9 @@
  */
 import type { Member } from '../../../client/index.ts';
 import { formatShortHexId, humanizeBytes } from '../../output/text.ts';
-import type { ClusterReport, EndpointReport, Finding } from './findings.ts';
+import type { ClusterReport, DiagnosticFinding, EndpointReport } from './findings.ts';
 
-export type Note = Omit<Finding, 'severity'> & { severity: Finding['severity'] | 'note' };
+export type Note = Omit<DiagnosticFinding, 'severity'> & { severity: DiagnosticFinding['severity'] | 'note' };
 
 /** Maximum number of entries a member can lag and still count as caught up. */
 const LAG_MAX = 1_000;

@@ -14,7 +14,7 @@ import { formatNameList } from '../services/format.ts';
 import { buildView, type FleetReadScope, readSources } from '../services/read-fleet.ts';
 import { toCertificateSources } from '../services/read-routes.ts';
 import type { Note } from './before-upgrade.ts';
-import type { CheckResult } from './production.ts';
+import type { ProductionCheckResult } from './production.ts';
 
 /** `failing` lists them all. */
 const LISTED_PROBLEMS_MAX = 5;
@@ -25,7 +25,7 @@ export interface CertificateChecks {
   /** What the production checklist does not cover. */
   readonly productionNotes: readonly Note[];
   /** Undefined if no load balancer is known to route hosts over HTTPS. */
-  readonly https: CheckResult | undefined;
+  readonly https: ProductionCheckResult | undefined;
 }
 
 export async function checkCertificates(context: Context): Promise<CertificateChecks> {

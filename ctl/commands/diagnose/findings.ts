@@ -38,7 +38,7 @@ export interface ClusterReport {
   certificate?: { readonly fromMs: number; readonly toMs: number; readonly nowMs: number } | undefined;
 }
 
-export interface Finding {
+export interface DiagnosticFinding {
   severity: 'wrong' | 'warning';
   text: string;
   remedy: string;
@@ -61,7 +61,7 @@ const LEARNER_LAG_MAX = 1_000;
 const CERTIFICATE_WARNING_MS = 14 * 24 * 60 * 60 * 1000;
 const CERTIFICATE_WARNING_RATIO = 1 / 5;
 
-export function collectFindings(report: ClusterReport): Finding[] {
+export function collectFindings(report: ClusterReport): DiagnosticFinding[] {
   return [
     checkReachability,
     checkLeadership,
@@ -78,8 +78,8 @@ export function collectFindings(report: ClusterReport): Finding[] {
   ].flatMap((check) => check(report));
 }
 
-const errorFinding = (text: string, fix: string): Finding => ({ severity: 'wrong', text, remedy: fix });
-const warningFinding = (text: string, fix: string): Finding => ({ severity: 'warning', text, remedy: fix });
+const errorFinding = (text: string, fix: string): DiagnosticFinding => ({ severity: 'wrong', text, remedy: fix });
+const warningFinding = (text: string, fix: string): DiagnosticFinding => ({ severity: 'warning', text, remedy: fix });
 
 const toSentence = (text: string): string =>
   `${text[0]!.toUpperCase()}${text.slice(1)}${/[.?]$/.test(text) ? '' : '.'}`;
@@ -92,7 +92,7 @@ function formatMemberName({ members }: ClusterReport, id: bigint): string {
 const listReachableEndpoints = ({ examined }: ClusterReport) =>
   examined.flatMap(({ status, ...rest }) => (status === undefined ? [] : [{ ...rest, status }]));
 
-function checkReachability({ members, examined }: ClusterReport): Finding[] {
+function checkReachability({ members, examined }: ClusterReport): DiagnosticFinding[] {
   const found = examined.flatMap(({ endpoint, error }) => {
     if (error === undefined) return [];
     const hint = findErrorHint(error) ?? 'check that the server is running';
@@ -129,7 +129,7 @@ function checkReachability({ members, examined }: ClusterReport): Finding[] {
 }
 
 /** Before 0.3.0, members do not report whether their peer port accepts user certificates. */
-function findUncheckedPeerPorts(examination: ClusterReport): Finding[] {
+function findUncheckedPeerPorts(examination: ClusterReport): DiagnosticFinding[] {
   return listReachableEndpoints(examination).flatMap(({ endpoint, status, release = '' }) => {
     const member = examination.members.find(({ ID }) => ID === status.header?.member_id);
     if (!/^Roster 0\.[12]\./.test(release) || !member?.peerURLs.some((url) => url.startsWith('https:'))) return [];
@@ -140,8 +140,8 @@ function findUncheckedPeerPorts(examination: ClusterReport): Finding[] {
   });
 }
 
-function checkLeadership(report: ClusterReport): Finding[] {
-  const found: Finding[] = [];
+function checkLeadership(report: ClusterReport): DiagnosticFinding[] {
+  const found: DiagnosticFinding[] = [];
   const leaders = new Set<bigint>();
   for (const { endpoint, status } of listReachableEndpoints(report)) {
     if (status.leader === 0n) {
@@ -171,7 +171,7 @@ function checkLeadership(report: ClusterReport): Finding[] {
   return found;
 }
 
-function checkAlarms(report: ClusterReport): Finding[] {
+function checkAlarms(report: ClusterReport): DiagnosticFinding[] {
   const raised = new Map<string, AlarmMember>();
   for (const entry of report.examined.flatMap((examined) => examined.alarms)) {
     raised.set(`${entry.memberID} ${entry.alarm}`, entry);
@@ -198,7 +198,7 @@ function checkAlarms(report: ClusterReport): Finding[] {
  * Collects the problems that members report. Deduplicates them, because several members can report the same problem
  * with a peer.
  */
-function collectReportedProblems({ examined }: ClusterReport): Finding[] {
+function collectReportedProblems({ examined }: ClusterReport): DiagnosticFinding[] {
   const found = new Map<string, { readonly by: string[]; readonly problem: MemberProblem }>();
   for (const { endpoint, problems } of examined) {
     if (typeof problems !== 'object') continue;
@@ -215,7 +215,7 @@ function collectReportedProblems({ examined }: ClusterReport): Finding[] {
   }));
 }
 
-function checkCertificate({ certificate: given }: ClusterReport): Finding[] {
+function checkCertificate({ certificate: given }: ClusterReport): DiagnosticFinding[] {
   if (given === undefined) return [];
   const { fromMs, toMs, nowMs } = given;
   if (toMs - nowMs > Math.min(CERTIFICATE_WARNING_MS, (toMs - fromMs) * CERTIFICATE_WARNING_RATIO)) return [];
@@ -228,7 +228,7 @@ function checkCertificate({ certificate: given }: ClusterReport): Finding[] {
   ];
 }
 
-function checkReads({ examined }: ClusterReport): Finding[] {
+function checkReads({ examined }: ClusterReport): DiagnosticFinding[] {
   return examined.flatMap(({ endpoint, readError, readMs, status }) => {
     if (readError !== undefined && status?.leader !== 0n && !status?.isLearner) {
       const hint = findErrorHint(readError) ?? "Check the member's log.";
@@ -242,10 +242,10 @@ function checkReads({ examined }: ClusterReport): Finding[] {
   });
 }
 
-function checkQuotas(report: ClusterReport): Finding[] {
+function checkQuotas(report: ClusterReport): DiagnosticFinding[] {
   return listReachableEndpoints(report).flatMap(({ endpoint, status }) => {
     const { dbSize, dbSizeInUse, dbSizeQuota } = status;
-    const found: Finding[] = [];
+    const found: DiagnosticFinding[] = [];
     if (dbSizeQuota > 0 && dbSizeInUse > dbSizeQuota * QUOTA_USAGE_MAX) {
       const percent = Math.round((dbSizeInUse / dbSizeQuota) * 100);
       const text = `${endpoint} is using ${percent}% of its ${humanizeBytes(dbSizeQuota)} quota`;
@@ -266,12 +266,12 @@ function checkQuotas(report: ClusterReport): Finding[] {
   });
 }
 
-function checkVersions(report: ClusterReport): Finding[] {
+function checkVersions(report: ClusterReport): DiagnosticFinding[] {
   const seen = new Map<string, string[]>();
   for (const { endpoint, status, release = status.version } of listReachableEndpoints(report)) {
     seen.set(release, [...(seen.get(release) ?? []), endpoint]);
   }
-  const found: Finding[] = [];
+  const found: DiagnosticFinding[] = [];
   if (seen.size > 1) {
     const list = [...seen].map(([version, endpoints]) => `${version} (${endpoints.join(', ')})`).join(', ');
     found.push(
@@ -291,7 +291,7 @@ function checkVersions(report: ClusterReport): Finding[] {
   return found;
 }
 
-function checkLearners(report: ClusterReport): Finding[] {
+function checkLearners(report: ClusterReport): DiagnosticFinding[] {
   const newest = Math.max(0, ...listReachableEndpoints(report).map(({ status }) => status.raftIndex));
   return listReachableEndpoints(report).flatMap(({ endpoint, status }) => {
     if (!status.isLearner) return [];
@@ -313,7 +313,7 @@ function checkLearners(report: ClusterReport): Finding[] {
   });
 }
 
-function checkClockSkew({ examined }: ClusterReport): Finding[] {
+function checkClockSkew({ examined }: ClusterReport): DiagnosticFinding[] {
   return examined.flatMap(({ endpoint, clockSkewMs }) => {
     if (clockSkewMs === undefined || Math.abs(clockSkewMs) <= SKEW_MS_MAX) return [];
     const seconds = Math.round(Math.abs(clockSkewMs) / 1_000);
@@ -322,10 +322,10 @@ function checkClockSkew({ examined }: ClusterReport): Finding[] {
   });
 }
 
-function checkApplyLag(report: ClusterReport): Finding[] {
+function checkApplyLag(report: ClusterReport): DiagnosticFinding[] {
   return listReachableEndpoints(report).flatMap(({ endpoint, status }) => {
     const lag = status.raftIndex - status.raftAppliedIndex;
-    const found: Finding[] = [];
+    const found: DiagnosticFinding[] = [];
     if (lag > APPLY_LAG_MAX) {
       found.push(
         warningFinding(

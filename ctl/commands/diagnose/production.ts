@@ -4,12 +4,12 @@ import { formatShortHexId } from '../../output/text.ts';
 import { HOUR_MS, type Note, SNAPSHOT_AGE_MS_MAX } from './before-upgrade.ts';
 import type { ClusterReport } from './findings.ts';
 
-export interface CheckResult {
+export interface ProductionCheckResult {
   readonly result: 'pass' | 'fail' | 'unknown';
   readonly detail?: string;
 }
 
-export interface ChecklistItem extends Note, Pick<CheckResult, 'result'> {
+export interface ChecklistItem extends Note, Pick<ProductionCheckResult, 'result'> {
   readonly check: keyof typeof CHECKS;
 }
 
@@ -25,15 +25,15 @@ const CHECKS = {
   https: ['HTTPS on the load balancers', 'Run rosterctl certificate list for the causes (docs/https.md).'],
 } as const;
 
-const UNKNOWN_RESULT: CheckResult = { result: 'unknown' };
+const UNKNOWN_RESULT: ProductionCheckResult = { result: 'unknown' };
 const UNKNOWN_REMEDY = 'This check needs an answer from members that run Roster 0.3 or later.';
 
-const passIf = (condition: boolean): CheckResult => ({ result: condition ? 'pass' : 'fail' });
+const passIf = (condition: boolean): ProductionCheckResult => ({ result: condition ? 'pass' : 'fail' });
 
 export function checkProduction(
   examination: ClusterReport,
   isAuthEnabled: boolean | undefined,
-  https: CheckResult | undefined,
+  https: ProductionCheckResult | undefined,
   nowMs: number = Date.now(),
 ): ChecklistItem[] {
   const settings = ['client_tls', 'peer_tls', 'peer_trust', 'compaction'] as const;
@@ -53,7 +53,7 @@ export function formatChecklist(items: readonly ChecklistItem[]): string[] {
   );
 }
 
-function toItem(check: ChecklistItem['check'], { result, detail }: CheckResult): ChecklistItem {
+function toItem(check: ChecklistItem['check'], { result, detail }: ProductionCheckResult): ChecklistItem {
   const [title, remedy] = CHECKS[check];
   return {
     check,
@@ -64,7 +64,7 @@ function toItem(check: ChecklistItem['check'], { result, detail }: CheckResult):
   };
 }
 
-function checkSetting({ members, examined }: ClusterReport, setting: keyof ProductionSettings): CheckResult {
+function checkSetting({ members, examined }: ClusterReport, setting: keyof ProductionSettings): ProductionCheckResult {
   if (members.length === 0) return UNKNOWN_RESULT;
   const listMembers = (value: boolean | undefined) =>
     members
@@ -79,7 +79,7 @@ function checkSetting({ members, examined }: ClusterReport, setting: keyof Produ
   return unreported === '' ? { result: 'pass' } : { result: 'unknown', detail: `not reported by ${unreported}` };
 }
 
-function checkBackup({ examined }: ClusterReport, nowMs: number): CheckResult {
+function checkBackup({ examined }: ClusterReport, nowMs: number): ProductionCheckResult {
   const times = examined.flatMap(({ readiness }) => readiness?.backupAtMs ?? []);
   if (times.length === 0) return UNKNOWN_RESULT;
   const savedMs = Math.max(...times);
@@ -90,7 +90,7 @@ function checkBackup({ examined }: ClusterReport, nowMs: number): CheckResult {
   return { ...passIf(ageMs <= SNAPSHOT_AGE_MS_MAX), detail };
 }
 
-function checkVoters({ members }: ClusterReport): CheckResult {
+function checkVoters({ members }: ClusterReport): ProductionCheckResult {
   const voters = members.filter(({ isLearner }) => !isLearner).length;
   return voters === 0 ? UNKNOWN_RESULT : { ...passIf(voters >= 3 && voters % 2 === 1), detail: `found ${voters}` };
 }

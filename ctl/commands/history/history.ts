@@ -4,9 +4,9 @@
 
 import type { Command } from 'commander';
 import { isHistoryUnsupported } from '../../../client/history/authors.ts';
-import type { PastChange } from '../../../client/history/past-change.ts';
+import type { HistoryRecord } from '../../../client/history/past-change.ts';
 import { listPastChanges } from '../../../client/history/past-changes.ts';
-import { type KeyRange, prefixRange } from '../../../client/kv/key.ts';
+import { prefixRange, type RequestRange } from '../../../client/kv/key.ts';
 import { toBase64 } from '../../../core/util/bytes.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { byteStringToText, textToByteString, textToBytes } from '../../../lib/text/byte-text.ts';
@@ -103,21 +103,21 @@ async function history(context: Context, args: readonly string[], flags: History
 }
 
 interface HistoryResult {
-  changes: readonly PastChange[];
+  changes: readonly HistoryRecord[];
   /** Cursor for fetching older changes, or empty if there are none. */
   next: string;
 }
 
 async function fetchChanges(
   context: Context,
-  range: KeyRange,
+  range: RequestRange,
   flags: HistoryFlags,
   isTable: boolean,
 ): Promise<HistoryResult> {
   const from = flags.since === undefined ? undefined : await resolveSince(context, flags.since);
   const requested = flags.limit ?? (from === undefined && isTable ? DEFAULT_TABLE_LIMIT : 0);
   const limit = Math.min(requested || CHANGES_MAX, CHANGES_MAX);
-  const changes: PastChange[] = [];
+  const changes: HistoryRecord[] = [];
   let next = flags.cursor ?? '';
   do {
     const options = { pageSize: limit - changes.length, cursor: next, own: flags.own === true };
@@ -187,11 +187,11 @@ async function printNotes(
 
 const isTerminal = ({ io }: Context): boolean => (io.stdout as { isTTY?: boolean }).isTTY === true;
 /** Whether the output is piped and the invocation uses only arguments that version 0.1.0 supported. */
-const usesLegacyFormat = (context: Context, range: KeyRange, { limit: _limit, ...others }: HistoryFlags): boolean =>
+const usesLegacyFormat = (context: Context, range: RequestRange, { limit: _limit, ...others }: HistoryFlags): boolean =>
   !isTerminal(context) && !isRange(range) && Object.values(others).every((flag) => flag === undefined);
-const isRange = ({ range_end }: KeyRange): boolean => range_end !== '';
+const isRange = ({ range_end }: RequestRange): boolean => range_end !== '';
 
-function resolveRange(name: string, { prefix }: HistoryFlags): KeyRange {
+function resolveRange(name: string, { prefix }: HistoryFlags): RequestRange {
   if (prefix === true || name === '' || name.endsWith('/')) return prefixRange(textToBytes(name));
   return { key: textToByteString(name), range_end: '' };
 }

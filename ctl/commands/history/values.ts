@@ -1,6 +1,6 @@
 /** Fetches the values written by past changes, reading each at its own revision with bounded concurrency. */
 
-import type { PastChange } from '../../../client/history/past-change.ts';
+import type { HistoryRecord } from '../../../client/history/past-change.ts';
 import type { KeyValue } from '../../../client/index.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { CommandError, type Context } from '../../context/context.ts';
@@ -11,13 +11,13 @@ const READ_CONCURRENCY = 16;
 const BYTES_MAX = 64 * 1024 * 1024;
 
 /** A change and the value it wrote. The value is absent if it has since been compacted. */
-export interface ChangeWithValue extends PastChange {
+export interface ChangeWithValue extends HistoryRecord {
   readonly value?: Uint8Array;
   readonly version?: number;
   readonly lease?: bigint;
 }
 
-export async function fetchValues(context: Context, changes: readonly PastChange[]): Promise<ChangeWithValue[]> {
+export async function fetchValues(context: Context, changes: readonly HistoryRecord[]): Promise<ChangeWithValue[]> {
   const results: ChangeWithValue[] = [...changes];
   let next = 0;
   let bytes = 0;
@@ -46,7 +46,7 @@ export async function fetchValues(context: Context, changes: readonly PastChange
 
 async function readWrittenPair(
   { client, call }: Context,
-  { key, revision }: PastChange,
+  { key, revision }: HistoryRecord,
   getCompactRevision: () => Promise<number>,
 ): Promise<KeyValue | undefined> {
   const readAt = async (at: number): Promise<KeyValue | undefined> =>

@@ -7,12 +7,12 @@ import type { DesiredEntry } from '../../changes/changes.ts';
 import { parseInteger } from '../../input/go-text.ts';
 import { BASE64_KEY_PREFIX } from '../../output/text.ts';
 import { VERSION } from './export-text.ts';
-import { JsonTokenizer, type SourcePosition, type Token } from './json-tokenizer.ts';
+import { type JsonToken, JsonTokenizer, type SourcePosition } from './json-tokenizer.ts';
 import { readTextChunks } from './text-source.ts';
 
 const ENTRIES_PER_BATCH = 500;
 
-export interface Entry extends DesiredEntry {
+export interface ExportEntry extends DesiredEntry {
   /** TTL of the lease in seconds, if given. */
   ttl: number;
   place: SourcePosition;
@@ -35,7 +35,7 @@ export class ExportFile {
     return this.#tokens.errorAt(position, message);
   }
 
-  async *entries(): AsyncGenerator<Entry[], void> {
+  async *entries(): AsyncGenerator<ExportEntry[], void> {
     const seen = new Set<string>();
     try {
       const start = await this.#expect('{', 'expected { at the start of the file');
@@ -61,8 +61,8 @@ export class ExportFile {
     }
   }
 
-  async *#readKeys(): AsyncGenerator<Entry[], void> {
-    let entries: Entry[] = [];
+  async *#readKeys(): AsyncGenerator<ExportEntry[], void> {
+    let entries: ExportEntry[] = [];
     for await (const name of this.#readFieldNames()) {
       const key = this.#decodeKey(name);
       if (key === '') throw this.errorAt(name, 'keys must not be empty');
@@ -75,12 +75,12 @@ export class ExportFile {
     yield entries;
   }
 
-  #decodeKey(token: Token): ByteString {
+  #decodeKey(token: JsonToken): ByteString {
     if (!token.text.startsWith(BASE64_KEY_PREFIX)) return utf8ToByteString(token.text);
     return toByteString(this.#decodeBase64(token, token.text.slice(BASE64_KEY_PREFIX.length)));
   }
 
-  async #readValue(token: Token): Promise<Pick<Entry, 'value' | 'lease' | 'ttl'>> {
+  async #readValue(token: JsonToken): Promise<Pick<ExportEntry, 'value' | 'lease' | 'ttl'>> {
     if (token.kind === 'string') return { value: Buffer.from(token.text), lease: undefined, ttl: 0 };
     if (token.kind !== '{') {
       const hint = token.kind === 'number' || token.kind === 'word' ? `; use "${token.text}"` : '';
@@ -139,7 +139,7 @@ export class ExportFile {
   }
 
   /** Yields an object's field names until the closing brace. The caller must consume each value. */
-  async *#readFieldNames(): AsyncGenerator<Token, void> {
+  async *#readFieldNames(): AsyncGenerator<JsonToken, void> {
     let token = await this.#tokens.next();
     if (token.kind === '}') return;
     for (;;) {
@@ -155,12 +155,12 @@ export class ExportFile {
     }
   }
 
-  async #expect(kind: Token['kind'], message: string): Promise<Token> {
+  async #expect(kind: JsonToken['kind'], message: string): Promise<JsonToken> {
     const token = await this.#tokens.next();
     if (token.kind === kind) return token;
     throw this.errorAt(token, `${message}; found ${describeToken(token)}`);
   }
 }
 
-const describeToken = ({ kind, text }: Token): string =>
+const describeToken = ({ kind, text }: JsonToken): string =>
   kind === 'end' ? 'the end of the file' : kind === 'string' ? `"${text.slice(0, 40)}"` : text;

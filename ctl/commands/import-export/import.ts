@@ -18,7 +18,7 @@ import { executePlan, type PlanFlags } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import type { Entry } from './export-file.ts';
+import type { ExportEntry } from './export-file.ts';
 import { type ValidatedFile, validateExportFile } from './validated-file.ts';
 
 interface ImportFlags extends PlanFlags {
@@ -121,7 +121,7 @@ async function* diffByLookup(context: Context, file: ValidatedFile, revision: nu
 
 async function readCurrentPairs(
   { client, call }: Context,
-  entries: readonly Entry[],
+  entries: readonly ExportEntry[],
   revision: number,
 ): Promise<Map<ByteString, KeyValue>> {
   // The range usually contains few keys besides these, so a single read is enough.

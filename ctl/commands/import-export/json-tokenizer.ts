@@ -11,7 +11,7 @@ export interface SourcePosition {
   column: number;
 }
 
-export interface Token extends SourcePosition {
+export interface JsonToken extends SourcePosition {
   kind: 'string' | 'number' | 'word' | 'end' | '{' | '}' | '[' | ']' | ':' | ',';
   /** The decoded value for strings, or the source text for other tokens. */
   text: string;
@@ -45,10 +45,10 @@ export class JsonTokenizer {
     await this.#chunks.return?.();
   }
 
-  async next(): Promise<Token> {
+  async next(): Promise<JsonToken> {
     while (!this.#skipWhitespace()) if (!(await this.#load())) return this.#consumeToken('end', 0);
     const character = this.#text[this.#offset]!;
-    if ('{}[]:,'.includes(character)) return this.#consumeToken(character as Token['kind'], 1);
+    if ('{}[]:,'.includes(character)) return this.#consumeToken(character as JsonToken['kind'], 1);
     if (character === '"') return this.#readString();
     let length = 0;
     do while (/[\w+.$-]/.test(this.#text[this.#offset + length] ?? '')) length++;
@@ -72,10 +72,10 @@ export class JsonTokenizer {
   }
 
   #consumeToken(
-    kind: Token['kind'],
+    kind: JsonToken['kind'],
     length: number,
     text = this.#text.slice(this.#offset, this.#offset + length),
-  ): Token {
+  ): JsonToken {
     const token = { kind, text, line: this.#line, column: this.#offset - this.#lineStart + 1 };
     this.#offset += length;
     return token;
@@ -117,7 +117,7 @@ export class JsonTokenizer {
     }
   }
 
-  async #readString(): Promise<Token> {
+  async #readString(): Promise<JsonToken> {
     /** Number of characters already scanned without finding the closing quote. */
     let length = 1;
     for (;;) {

@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 import { humanizeBytes } from '../../output/text.ts';
-import { type Entry, ExportFile } from './export-file.ts';
+import { type ExportEntry, ExportFile } from './export-file.ts';
 
 /** Maximum size of an unsorted file, which must be sorted in memory. */
 const SORT_BYTES_MAX = 256 * 1024 * 1024;
@@ -16,7 +16,7 @@ export interface ValidatedFile {
   count: number;
   /** TTL of each lease, in seconds. */
   leases: ReadonlyMap<bigint, number>;
-  entries(): AsyncIterable<Entry[]>;
+  entries(): AsyncIterable<ExportEntry[]>;
 }
 
 /** `name` identifies the file in error messages. */
@@ -27,8 +27,8 @@ export async function validateExportFile(path: string, name = path): Promise<Val
   const file = new ExportFile(path, name);
   const leases = new Map<bigint, number>();
   let count = 0;
-  let first: Entry | undefined;
-  let last: Entry | undefined;
+  let first: ExportEntry | undefined;
+  let last: ExportEntry | undefined;
   let sorted = true;
   for await (const entries of file.entries()) {
     for (const entry of entries) {
@@ -57,15 +57,15 @@ export async function validateExportFile(path: string, name = path): Promise<Val
 }
 
 /** The keys are sorted, so if the first and last have the prefix, they all do. */
-function assertPrefix(file: ExportFile, entries: readonly (Entry | undefined)[]): void {
+function assertPrefix(file: ExportFile, entries: readonly (ExportEntry | undefined)[]): void {
   const { prefix } = file;
   const mismatch = entries.find((entry) => entry !== undefined && !entry.key.startsWith(prefix ?? ''));
   if (mismatch !== undefined)
     throw file.errorAt(mismatch.place, 'key does not start with the "prefix" declared in the file');
 }
 
-async function readSortedEntries(file: ExportFile): Promise<Entry[]> {
-  const all: Entry[] = [];
+async function readSortedEntries(file: ExportFile): Promise<ExportEntry[]> {
+  const all: ExportEntry[] = [];
   for await (const entries of file.entries()) for (const entry of entries) all.push(entry);
   all.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.place.line - b.place.line));
   all.forEach((entry, i) => {
@@ -76,14 +76,14 @@ async function readSortedEntries(file: ExportFile): Promise<Entry[]> {
 
 const BATCH_SIZE = 500;
 
-async function* yieldBatches(all: readonly Entry[]): AsyncGenerator<Entry[], void> {
+async function* yieldBatches(all: readonly ExportEntry[]): AsyncGenerator<ExportEntry[], void> {
   for (let at = 0; at < all.length; at += BATCH_SIZE) yield all.slice(at, at + BATCH_SIZE);
 }
 
-const duplicateKeyError = (file: ExportFile, { place }: Entry, first: Entry): Error =>
+const duplicateKeyError = (file: ExportFile, { place }: ExportEntry, first: ExportEntry): Error =>
   file.errorAt(place, `duplicate key (first defined on line ${first.place.line})`);
 
-function recordLease(file: ExportFile, leases: Map<bigint, number>, { lease, ttl, place }: Entry): void {
+function recordLease(file: ExportFile, leases: Map<bigint, number>, { lease, ttl, place }: ExportEntry): void {
   const known = leases.get(lease!) ?? ttl;
   if (known !== ttl) throw file.errorAt(place, `this lease was already defined with a ttl of ${known} seconds`);
   leases.set(lease!, ttl);

@@ -5,7 +5,7 @@
 import type { Command } from 'commander';
 import { splitEndpoints } from '../../../client/flags/connection.ts';
 import type { Client, KeyValue } from '../../../client/index.ts';
-import type { KeyRange } from '../../../client/kv/key.ts';
+import type { RequestRange } from '../../../client/kv/key.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
@@ -22,7 +22,7 @@ export interface MigrationSide {
   client: Client;
   call: { signal: AbortSignal; reason?: string };
   prefix: ByteString;
-  range: KeyRange;
+  range: RequestRange;
 }
 
 /** Per-side flags, without the `--from-` or `--to-` prefix. */
@@ -101,7 +101,7 @@ export async function readSideStatus({
   range,
   call,
 }: MigrationSide): Promise<{ revision: number; keys: number; cluster: bigint }> {
-  const countKeys = (keys: KeyRange) =>
+  const countKeys = (keys: RequestRange) =>
     withRetries(call.signal, () => client.range({ ...keys, count_only: true }, call));
   const { header, count } = await countKeys(range);
   const progressRecords = await countKeys(prefixRange(fromByteString(MIGRATION_PREFIX)));

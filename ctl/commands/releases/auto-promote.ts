@@ -9,7 +9,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { CanaryWatch } from './canary-watch.ts';
-import type { Outcome } from './outcome.ts';
+import type { PublishOutcome } from './outcome.ts';
 import { endCanary } from './publish.ts';
 
 const LEASE_SECONDS = 15;
@@ -73,8 +73,8 @@ export async function autoPromote(
   context: Context,
   prefix: ByteString,
   options: AutoPromoteSettings,
-  start: (lease: bigint) => Promise<Outcome | undefined>,
-): Promise<Outcome | undefined> {
+  start: (lease: bigint) => Promise<PublishOutcome | undefined>,
+): Promise<PublishOutcome | undefined> {
   const { periodMs } = options;
   const lease = await context.client.keepLease(LEASE_SECONDS, { signal: context.call.signal });
   try {

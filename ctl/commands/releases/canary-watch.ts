@@ -35,7 +35,7 @@ export interface WatchedCanary {
   onProgress(healthyMs: number): void;
 }
 
-export interface CanaryVerdict {
+interface CanaryVerdict {
   readonly state: CanaryState;
   /** Undefined if the canaries stayed healthy for the whole period and are known to have been alive at its end. */
   readonly problem: string | undefined;

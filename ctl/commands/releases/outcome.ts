@@ -2,12 +2,12 @@
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { CanarySelection } from '../../../model/releases/canary.ts';
-import type { Change, Plan } from '../../../model/releases/plan.ts';
+import type { Plan, PlannedChange } from '../../../model/releases/plan.ts';
 import type { Release } from '../../../model/releases/release.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
 import { changeToJson, formatChangeLines, formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
-import type { Change as PairChange } from '../../changes/changes.ts';
+import type { KeyEdit } from '../../changes/changes.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
 import { EXIT_HAS_CHANGES, getTerminalWidth, pluralize } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
@@ -21,7 +21,7 @@ export interface PrintFlags {
   known?: boolean;
 }
 
-export type Outcome =
+export type PublishOutcome =
   | { kind: 'unchanged'; release: number }
   /** `keys` is the key count, reported for a release with no changes. */
   | { kind: 'stable'; release: number; plan: Plan; keys: number; source: Release | undefined }
@@ -37,7 +37,7 @@ export type Outcome =
 
 const NAMES_MAX = 10;
 
-export const toOwnChange = (outcome: Outcome | undefined): OwnChange => ({
+export const toOwnChange = (outcome: PublishOutcome | undefined): OwnChange => ({
   release: outcome?.release,
   writes: outcome?.kind === 'stable' ? outcome.plan.changes : undefined,
 });
@@ -66,12 +66,12 @@ export function showDriftConflicts(context: Context, prefix: ByteString, plan: P
 }
 
 /** Converts a change to the form that rosterctl prints and validates. */
-export function toPairChange({ key, before, value }: Change): PairChange {
+export function toPairChange({ key, before, value }: PlannedChange): KeyEdit {
   const after = value === undefined ? undefined : { ...toPair(key, value), lease: undefined };
   return { key, before: before && toPair(key, before.value), after };
 }
 
-export function showOutcome(context: Context, prefix: ByteString, outcome: Outcome, flags: PrintFlags): void {
+export function showOutcome(context: Context, prefix: ByteString, outcome: PublishOutcome, flags: PrintFlags): void {
   const { release } = outcome;
   const plan = 'plan' in outcome ? outcome.plan : undefined;
   if (context.globals.format === 'json') {
@@ -87,7 +87,7 @@ export function showOutcome(context: Context, prefix: ByteString, outcome: Outco
   for (const line of formatOutcome(prefix, outcome)) context.print(line);
 }
 
-function formatOutcome(key: ByteString, outcome: Outcome): string[] {
+function formatOutcome(key: ByteString, outcome: PublishOutcome): string[] {
   const prefix = formatDisplayKey(key);
   const { kind, release } = outcome;
   if (kind === 'unchanged') return [`Nothing to publish: the stable release (${release}) already has these values.`];
@@ -129,7 +129,8 @@ function printJson(
   { release, names, plan }: { release: number | null; names: readonly string[]; plan: Plan | undefined },
   { keysOnly }: PrintFlags,
 ): void {
-  const toJson = (list: readonly Change[] = []) => list.map((change) => changeToJson(toPairChange(change), keysOnly));
+  const toJson = (list: readonly PlannedChange[] = []) =>
+    list.map((change) => changeToJson(toPairChange(change), keysOnly));
   const lists = {
     changes: toJson(plan?.changes),
     ...(plan?.conflicts.length && { conflicts: toJson(plan.conflicts) }),

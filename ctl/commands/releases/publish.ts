@@ -52,7 +52,14 @@ import { formatConfigCommand } from '../rollouts/undo.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { formatNameList } from '../services/format.ts';
 import { rethrowForUser } from './errors.ts';
-import { type Outcome, type PrintFlags, showDriftConflicts, showOutcome, showPlan, toPairChange } from './outcome.ts';
+import {
+  type PrintFlags,
+  type PublishOutcome,
+  showDriftConflicts,
+  showOutcome,
+  showPlan,
+  toPairChange,
+} from './outcome.ts';
 import { type ConfigRef, loadConfiguration, openReader, openStore, requireRelease } from './releases.ts';
 
 export interface PublishFlags extends PrintFlags {
@@ -92,17 +99,17 @@ export function endCanary(
   state: CanaryState,
   release: number,
   flags: PublishFlags,
-): Promise<Outcome | undefined> {
+): Promise<PublishOutcome | undefined> {
   const ref = { prefix: state.prefix, release };
   return publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: state.canary.release });
 }
 
 /** Returns undefined if only the plan was shown. */
-export function publish(context: Context, request: PublishRequest): Promise<Outcome | undefined> {
+export function publish(context: Context, request: PublishRequest): Promise<PublishOutcome | undefined> {
   return publishWithRetries(context, request).catch(rethrowForUser);
 }
 
-async function publishWithRetries(context: Context, request: PublishRequest): Promise<Outcome | undefined> {
+async function publishWithRetries(context: Context, request: PublishRequest): Promise<PublishOutcome | undefined> {
   const { place, edits, flags, lease } = request;
   const { prefix } = place;
   let initial: Configuration | undefined;
@@ -120,12 +127,12 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     await assertMatchesSchemas(context, prefix, plan.changes.map(toPairChange), isRollback);
     if (!isAbort && plan.conflicts.length === 0 && (current.kind === 'canary' || needsRelease(current, plan)))
       await checkRelease(context, prefix, applyChanges(current, plan.changes), isRollback);
-    const submit = (text: string): Promise<Outcome | undefined> => {
+    const submit = (text: string): Promise<PublishOutcome | undefined> => {
       if (current.kind === 'canary') return advanceCanary(context, current, source?.record, plan, request);
       const draft = { changes: plan.changes, message: text, by: getAuthor(context), source };
       return publishDraft(context, current, draft, { plan, flags, lease });
     };
-    let outcome: Outcome | undefined;
+    let outcome: PublishOutcome | undefined;
     if (current.kind !== 'canary' && !needsRelease(current, plan))
       outcome = { kind: 'unchanged', release: getStableRelease(current) };
     else if (flags.plan === true) {
@@ -215,7 +222,7 @@ export async function publishDraft(
   configuration: Configuration,
   draft: Draft,
   { plan, flags, lease }: { plan: Plan; flags: PublishFlags; lease: bigint },
-): Promise<Outcome | undefined> {
+): Promise<PublishOutcome | undefined> {
   const { canary } = flags;
   const release = getNextRelease(configuration);
   if (canary === undefined) {
@@ -240,7 +247,7 @@ async function advanceCanary(
   record: ReleaseRecord | undefined,
   plan: Plan,
   { flags, lease }: PublishRequest,
-): Promise<Outcome | undefined> {
+): Promise<PublishOutcome | undefined> {
   const { release } = state.canary;
   const stable = state.record.release;
   if (record === undefined) {

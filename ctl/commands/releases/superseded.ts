@@ -13,7 +13,7 @@ import {
   type OwnChange,
   pinChange,
 } from '../../../model/rollout-status/awaited-change.ts';
-import type { Entry } from '../../../model/store.ts';
+import type { StoreEntry } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
@@ -66,7 +66,7 @@ export class ChangeGuard {
     return `${await this.#readAuthor(record)} promoted the canary of ${name}`;
   }
 
-  async #readAuthor(entry: Pick<Entry, 'key' | 'modRevision'> | undefined): Promise<string> {
+  async #readAuthor(entry: Pick<StoreEntry, 'key' | 'modRevision'> | undefined): Promise<string> {
     const { client, call } = this.#context;
     const pairs = entry === undefined ? [] : [{ key: entry.key, mod_revision: entry.modRevision }];
     const authors = await fetchAuthors(client, pairs, call).catch((error: unknown) => {

@@ -18,7 +18,7 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { rethrowForUser } from './errors.ts';
-import { type Outcome, toOwnChange } from './outcome.ts';
+import { type PublishOutcome, toOwnChange } from './outcome.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { endCanary, type PublishFlags, publish } from './publish.ts';
 import { loadConfiguration, openReader, openStore, parseConfigRef, requireRelease } from './releases.ts';
@@ -30,7 +30,7 @@ export function addTransitionCommands(config: Command, context: Context): void {
   const add = <Flags>(
     name: string,
     description: string,
-    run: (state: Configuration & ReleasedState, flags: Flags) => Promise<Outcome | undefined>,
+    run: (state: Configuration & ReleasedState, flags: Flags) => Promise<PublishOutcome | undefined>,
   ): Command => {
     const command = allowBinaryArgs(config.command(`${name} [args...]`))
       .usage(name === 'rollback' ? '<prefix> [options]' : '<prefix>[@N] [options]')
@@ -110,7 +110,7 @@ async function promote(
   context: Context,
   configuration: ReleasedState,
   flags: PublishFlags,
-): Promise<Outcome | undefined> {
+): Promise<PublishOutcome | undefined> {
   const state = requireCanary(configuration);
   const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
   const failure = findCanaryFailure(state, subscribers ?? []);
@@ -124,7 +124,11 @@ function describeFailure(failure: CanaryFailure): string {
   return `${pluralize(failure.names.length, 'canary instance')} did not apply this release`;
 }
 
-async function rollBack(context: Context, state: ReleasedState, flags: RollbackFlags): Promise<Outcome | undefined> {
+async function rollBack(
+  context: Context,
+  state: ReleasedState,
+  flags: RollbackFlags,
+): Promise<PublishOutcome | undefined> {
   assertNoCanary(state);
   const { prefix, record } = state;
   const name = formatDisplayKey(prefix);

@@ -2,7 +2,7 @@
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import { isFinished, type Row } from '../../../model/rollout-status/rows.ts';
-import type { Verdict, WaitProgress } from '../../../model/rollout-status/wait.ts';
+import type { RolloutVerdict, WaitProgress } from '../../../model/rollout-status/wait.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
@@ -15,7 +15,7 @@ import { formatNameList } from '../services/format.ts';
 
 export interface WaitResult extends Omit<WaitProgress, 'verdict'> {
   /** `pending` means that the wait has timed out. */
-  readonly verdict: Verdict | { readonly kind: 'superseded'; readonly why: string };
+  readonly verdict: RolloutVerdict | { readonly kind: 'superseded'; readonly why: string };
   readonly state: ReleaseState;
   readonly release: number;
   /** The prefixes that could not be read in the search for unreachable instances. */

@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import type { KeyValue } from '../../../client/index.ts';
-import type { KeyRange } from '../../../client/kv/key.ts';
+import type { RequestRange } from '../../../client/kv/key.ts';
 import { textToByteString } from '../../../lib/text/byte-text.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { computeChanges, type DesiredEntry } from '../../changes/changes.ts';
@@ -110,7 +110,7 @@ async function restore(context: Context, args: readonly string[], flags: Restore
   }
 }
 
-function resolveRange(args: readonly string[], prefix: string | undefined): KeyRange {
+function resolveRange(args: readonly string[], prefix: string | undefined): RequestRange {
   if (prefix !== undefined && args.length === 0) return toPrefixRange(prefix);
   if (prefix === undefined && args.length === 1 && args[0] !== '') {
     return { key: textToByteString(args[0]!), range_end: '' };

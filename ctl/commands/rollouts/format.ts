@@ -9,7 +9,7 @@ import {
   listOlderMembers,
   listUnpausableNames,
 } from '../../../model/rollouts/progress.ts';
-import type { Member, MemberState } from '../../../model/rollouts/records.ts';
+import type { MemberState, RolloutMember } from '../../../model/rollouts/records.ts';
 import { pluralize } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
@@ -18,7 +18,7 @@ import { explainCrash, explainHalt, explainOutage, explainShortage, formatExplan
 
 const LISTED_MEMBERS_MAX = 10;
 
-export function describeMember({ instance, state, reason, check }: Member): string {
+export function describeMember({ instance, state, reason, check }: RolloutMember): string {
   const detail = reason ? `: it ${reason}` : check && `: ${check} is not passing`;
   return sanitizeForTerminal(`${instance} is ${state}${detail ?? ''}`);
 }
@@ -54,7 +54,7 @@ export function describeGroup(group: GroupProgress, allRows: readonly Row[], sta
   const { halts, crashes } = group;
   const name = sanitizeForTerminal(group.group);
   const rows = allRows.filter((row) => row.group === group);
-  const listMembers = (...states: MemberState[]): Member[] =>
+  const listMembers = (...states: MemberState[]): RolloutMember[] =>
     rows.flatMap(({ member, crash }) => (member && !crash && states.includes(member.state) ? member : []));
   const [shortage, crashing] = [explainShortage(group, state), crashes.map(explainCrash)];
   const problems = [

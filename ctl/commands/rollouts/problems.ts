@@ -3,7 +3,7 @@ import type { ReleaseState } from '../../../model/releases/state.ts';
 import { listCauses } from '../../../model/rollout-status/causes.ts';
 import type { Pause } from '../../../model/rollouts/controls.ts';
 import { findBlockedMember, type GroupProgress, type ReportedHalt } from '../../../model/rollouts/progress.ts';
-import type { Crash, Member } from '../../../model/rollouts/records.ts';
+import type { Crash, RolloutMember } from '../../../model/rollouts/records.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { describeCause, displayPrefix, formatConfigCommand, suggestUndo } from './undo.ts';
@@ -69,7 +69,7 @@ export function explainCrash({ instance, reason, log, change }: Crash): Explanat
 /** Returns no lines unless every member is unhealthy, in which case the last release is a suspect. */
 export function explainOutage({ prefix, members, turns }: GroupProgress): string[] {
   const release = members[0]?.release ?? 0;
-  const isDown = ({ state, check, runs }: Member): boolean =>
+  const isDown = ({ state, check, runs }: RolloutMember): boolean =>
     state === 'unhealthy' || (state === 'restarting' && check !== undefined && runs === release);
   if (release < 2 || turns > 0 || !members.every(isDown)) return [];
   const cause = { kind: 'release', prefix, release, good: undefined } as const;

@@ -18,7 +18,7 @@ import type { Values } from '../../../model/releases/values.ts';
 import { findSchemaViolation, LAYERS_KEYWORD, listSchemaPrefixes } from '../../../model/schemas/release-check.ts';
 import { formatSchemaKey, groupBySchema, KEY_SYNTAX, sliceSchemaName } from '../../../model/schemas/schema.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
-import type { Change } from '../../changes/changes.ts';
+import type { KeyEdit } from '../../changes/changes.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { formatSchemaHint } from '../../context/hints.ts';
@@ -27,7 +27,7 @@ import { sanitizeForTerminal } from '../../output/columns.ts';
 /** Maximum number of schema violations to list. */
 const REPORTED_VIOLATIONS_MAX = 20;
 
-export type Pair = Pick<KeyValue, 'key' | 'value'>;
+type Pair = Pick<KeyValue, 'key' | 'value'>;
 
 /** Reads the schema stored for this exact prefix. */
 export async function readStoredSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {
@@ -74,7 +74,7 @@ function runCheck(check: () => string | undefined, bytes: number): string | unde
 export async function assertMatchesSchemas(
   context: Context,
   rootPrefix: ByteString,
-  changes: readonly Change[],
+  changes: readonly KeyEdit[],
   isRollback = false,
 ): Promise<void> {
   const pairs = changes.flatMap(({ after }) => after ?? []);

@@ -21,10 +21,10 @@ import {
   filesToJson,
   listInstanceRecords,
   listRenderedFiles,
-  type RenderedFile,
+  type RenderedFileStatus,
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
-import { type Edit, type OverrideResult, type Target, writeOverrides } from './write-overrides.ts';
+import { type Edit, type OverrideResult, type TargetInstance, writeOverrides } from './write-overrides.ts';
 
 /** Above this many services, a single watch on all services is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
@@ -116,7 +116,7 @@ export const createWeightChange = (weight: number | undefined): OverrideChange =
 /** Writes overrides for `targets` and waits for them to take effect. */
 export async function applyChange(
   context: Context,
-  targets: readonly Target[],
+  targets: readonly TargetInstance[],
   change: OverrideChange,
   flags: ChangeFlags,
 ): Promise<void> {
@@ -175,7 +175,7 @@ function describeRemainingOverride({ after, drainedNode }: OverrideResult): stri
 }
 
 interface Outcome {
-  readonly files: readonly RenderedFile[];
+  readonly files: readonly RenderedFileStatus[];
   /** Healthy instances of the same service that share an address with an instance taken out of service. */
   readonly duplicates: readonly Instance[];
 }

@@ -33,7 +33,7 @@ import type { PrefixFlags } from './read-fleet.ts';
 import { warnIfLastHealthy } from './remaining.ts';
 import { type SelectFlags, selectForResume, selectInstances } from './select.ts';
 import { getService, listServices, type ShowFlags } from './show.ts';
-import { type WaitFlags, waitForService } from './wait.ts';
+import { type ServiceWaitFlags, waitForService } from './wait.ts';
 import { createTimeoutOption } from './wait-until.ts';
 import { watchService } from './watch.ts';
 
@@ -77,7 +77,7 @@ export function addServiceCommand(program: Command, context: Context): void {
     .option('--node <node>', 'consider only the instances of this node or Kubernetes cluster')
     .option('--rendered', 'also wait until every renderer has applied the current instances')
     .addOption(createTimeoutOption())
-    .action((name: string, ids: string[], flags: WaitFlags) => waitForService(context, name, ids, flags));
+    .action((name: string, ids: string[], flags: ServiceWaitFlags) => waitForService(context, name, ids, flags));
   addSubcommand(
     service,
     'explain <name> [id]',

@@ -9,7 +9,7 @@ import { formatNameList, isJson } from './format.ts';
 import { addHistory } from './history.ts';
 import { matchInstances } from './match.ts';
 import { findService, type PrefixFlags, readFleet, warnIfFilesUnreadable, wasRead } from './read-fleet.ts';
-import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
+import { describeFile, listRenderedFiles, type RenderedFileStatus, summarizeFiles } from './rendered-files.ts';
 import { createNoInstanceError } from './select.ts';
 import {
   buildServiceScope,
@@ -60,7 +60,10 @@ export async function explainService(
   for (const line of lines) printText(context, line);
 }
 
-function describeTrafficStatus({ id, state, isInUse, heldBy }: InstanceStatus, files: readonly RenderedFile[]): string {
+function describeTrafficStatus(
+  { id, state, isInUse, heldBy }: InstanceStatus,
+  files: readonly RenderedFileStatus[],
+): string {
   const listing = isInUse ? [] : files.filter(({ unusable }) => unusable?.includes(id));
   if (listing.length > 0) return `${id}: in use by ${summarizeFiles(listing)} (${STATE_LABELS[state]})`;
   const use = heldBy.length > 0 ? `in use on ${formatNameList(heldBy)}` : isInUse ? 'in use' : 'not in use';

@@ -11,7 +11,7 @@ import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import type { Context } from '../../context/context.ts';
 import { formatAuthor } from '../../output/author.ts';
-import type { FleetView, StoredRecord } from './read-fleet.ts';
+import type { FleetView, StoredFleetRecord } from './read-fleet.ts';
 
 /**
  * For an instance without an override, `since` can be later than the actual state change if its key was modified
@@ -64,7 +64,7 @@ async function findOverrideChange({ client, call }: Context, pair: KeyValue) {
   return revision === undefined ? undefined : { key: pair.key, mod_revision: revision };
 }
 
-function findChange(instance: InstanceStatus, records: ReadonlyMap<string, StoredRecord>) {
+function findChange(instance: InstanceStatus, records: ReadonlyMap<string, StoredFleetRecord>) {
   const stored = instance.keys.flatMap((key) => records.get(key) ?? []);
   // The address key exists if and only if the instance is usable.
   const address = stored.find(

@@ -13,7 +13,7 @@ import { type FleetView, type PrefixFlags, readFleet, resolveLayoutRoots } from 
 import { warnIfLastHealthy } from './remaining.ts';
 import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachableSeconds } from './unreachable.ts';
-import type { Target } from './write-overrides.ts';
+import type { TargetInstance } from './write-overrides.ts';
 
 export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
   const json = isJson(context);
@@ -150,7 +150,7 @@ export async function resumeInstances(context: Context, name: string, flags: Cha
   isJson(context);
   const { view, instances } = await readNodeInstances(context, name, flags);
   // Drain records also cover instances whose node cannot be determined from any other key.
-  const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): Target[] => {
+  const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): TargetInstance[] => {
     const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
     return parseObjectOrEmpty(text).node === name ? [{ name: service, id, node: name }] : [];
   });

@@ -31,7 +31,7 @@ const SOURCES = {
   nodes: { prefix: NODES_PREFIX, isPerService: false },
   files: { prefix: PUBLISHED_PREFIX, isPerService: false },
 } as const;
-export type Source = keyof typeof SOURCES | 'instances';
+type Source = keyof typeof SOURCES | 'instances';
 
 export interface FleetReadScope extends PrefixFlags {
   /** Undefined for all services. */
@@ -47,10 +47,10 @@ export interface FleetReadScope extends PrefixFlags {
   readonly optional?: readonly Source[];
 }
 
-export type StoredRecord = FleetRecord & { readonly pair: KeyValue };
+export type StoredFleetRecord = FleetRecord & { readonly pair: KeyValue };
 
 export interface FleetView extends Fleet {
-  readonly records: readonly StoredRecord[];
+  readonly records: readonly StoredFleetRecord[];
   /** The prefixes that were read successfully. */
   readonly prefixes: readonly string[];
 }
@@ -81,7 +81,7 @@ function allowsPartialRead(source: Source, { services, needsAllServices }: Fleet
   return source === 'files' || (source !== 'nodes' && services === undefined && !needsAllServices);
 }
 
-export function parseStoredRecord(pair: KeyValue, roots: readonly string[]): StoredRecord | undefined {
+export function parseStoredRecord(pair: KeyValue, roots: readonly string[]): StoredFleetRecord | undefined {
   const record = parseFleetKey(
     { key: byteStringToUtf8(pair.key), value: decodeText(pair.value), lease: String(pair.lease) },
     roots,
@@ -134,7 +134,7 @@ export function warnPermissionDenied(context: Context, prefixes: readonly string
 /** Like {@link readFleet}, but leaves it to the caller to report what could not be read. */
 export async function readSources(context: Context, scope: FleetReadScope): Promise<ReadResult> {
   const roots = resolveLayoutRoots(scope);
-  const records: StoredRecord[] = [];
+  const records: StoredFleetRecord[] = [];
   const prefixes: string[] = [];
   const denied: string[] = [];
   const narrowed: string[] = [];

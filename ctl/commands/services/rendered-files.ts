@@ -12,9 +12,9 @@ import { formatPublishedKey, isReloadConfirmed } from '../../../model/renderer-r
 import type { InstanceRecord } from '../../../model/services/layout.ts';
 import { formatNameList } from './format.ts';
 import { type FleetView, wasRead } from './read-fleet.ts';
-import type { Verdict } from './wait-until.ts';
+import type { PollVerdict } from './wait-until.ts';
 
-export interface RenderedFile {
+export interface RenderedFileStatus {
   readonly node: string;
   /** Undefined if the entry describes the renderer rather than a file. */
   readonly path?: string;
@@ -35,10 +35,14 @@ export function listInstanceRecords({ records }: FleetView, service: string): In
 }
 
 /** If `removedIds` is given, other held instances are allowed to remain in the files. */
-export function listRenderedFiles(view: FleetView, service: string, removedIds?: readonly string[]): RenderedFile[] {
+export function listRenderedFiles(
+  view: FleetView,
+  service: string,
+  removedIds?: readonly string[],
+): RenderedFileStatus[] {
   const instances = listInstanceRecords(view, service);
   const reporting = new Set<string>();
-  const files = view.records.flatMap((part): RenderedFile | [] => {
+  const files = view.records.flatMap((part): RenderedFileStatus | [] => {
     if (part.kind !== 'file' || part.record === undefined) return [];
     const { node, record } = part;
     reporting.add(node);
@@ -68,8 +72,8 @@ function checkRenderers(
   service: string,
   hasFile: boolean,
   hasReports: boolean,
-): RenderedFile[] {
-  return processes.flatMap(({ uses, state, stale }): RenderedFile | [] => {
+): RenderedFileStatus[] {
+  return processes.flatMap(({ uses, state, stale }): RenderedFileStatus | [] => {
     if (!uses.includes(service) && !uses.includes(EVERY_SERVICE)) return [];
     if (state !== 'alive') {
       return {
@@ -88,17 +92,17 @@ function checkRenderers(
   });
 }
 
-export function describeFile({ path = 'the renderer', node, reason, reloadConfirmed }: RenderedFile): string {
+export function describeFile({ path = 'the renderer', node, reason, reloadConfirmed }: RenderedFileStatus): string {
   return `${path} on ${node}: ${reason ?? (reloadConfirmed === false ? 'written; reload sent, not confirmed' : 'up to date')}`;
 }
 
 /** `pending`, if set, is the reason that the services themselves are not ready yet. */
 export function evaluateFiles(
-  files: readonly RenderedFile[],
+  files: readonly RenderedFileStatus[],
   services: readonly string[],
   pending?: string,
-): Verdict<readonly RenderedFile[]> {
-  const find = (expected: RenderedFile['state']) => files.find(({ state }) => state === expected);
+): PollVerdict<readonly RenderedFileStatus[]> {
+  const find = (expected: RenderedFileStatus['state']) => files.find(({ state }) => state === expected);
   const unconfirmed = find('unconfirmed');
   if (unconfirmed !== undefined) return { state: 'failed', reason: describeFile(unconfirmed) };
   if (pending !== undefined) return { state: 'pending', reason: pending };
@@ -113,7 +117,7 @@ export function evaluateFiles(
 }
 
 /** Formats a summary such as `nginx.conf on lb-1 and lb-2`. */
-export function summarizeFiles(files: readonly RenderedFile[]): string {
+export function summarizeFiles(files: readonly RenderedFileStatus[]): string {
   const byName = groupBy(files, ({ path = '' }) => path.slice(path.lastIndexOf('/') + 1));
   return [...byName]
     .map(([name, group]) => `${name} on ${formatNameList([...new Set(group.map(({ node }) => node))])}`)
@@ -121,7 +125,7 @@ export function summarizeFiles(files: readonly RenderedFile[]): string {
 }
 
 /** Returns up to two sentences. `label`, such as `Applied to`, is used only for files that are confirmed to be live. */
-export function describeAppliedFiles(label: string, files: readonly RenderedFile[]): string[] {
+export function describeAppliedFiles(label: string, files: readonly RenderedFileStatus[]): string[] {
   const unconfirmed = files.filter(({ reloadConfirmed }) => reloadConfirmed === false);
   const live = files.filter(({ reloadConfirmed }) => reloadConfirmed !== false);
   return [
@@ -131,7 +135,7 @@ export function describeAppliedFiles(label: string, files: readonly RenderedFile
 }
 
 /** Returns one entry per file, even if a file uses several of the services. */
-export function filesToJson(files: readonly RenderedFile[]): object[] {
+export function filesToJson(files: readonly RenderedFileStatus[]): object[] {
   const entries = files.map(({ node, path, reloadConfirmed }) => ({ node, path, reloadConfirmed }));
   return [...new Map(entries.map((entry) => [`${entry.node}\n${entry.path}`, entry])).values()];
 }

@@ -9,7 +9,7 @@ import { watchFleet } from './watch-fleet.ts';
 export const WAIT_TIMEOUT_MS = 120_000;
 const TIMEOUT_MS_MAX = 24 * 3_600_000;
 
-export type Verdict<T> =
+export type PollVerdict<T> =
   | { readonly state: 'done'; readonly result: T }
   | { readonly state: 'pending' | 'failed'; readonly reason: string };
 
@@ -32,7 +32,7 @@ export async function waitUntil<T>(
   context: Context,
   scope: FleetReadScope,
   timeoutMs: number,
-  evaluate: (view: FleetView) => Verdict<T>,
+  evaluate: (view: FleetView) => PollVerdict<T>,
 ): Promise<T> {
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), timeoutMs);

@@ -10,7 +10,7 @@ import { describeAppliedFiles, evaluateFiles, filesToJson, listRenderedFiles } f
 import { selectOnNode } from './select.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 
-export interface WaitFlags extends PrefixFlags {
+export interface ServiceWaitFlags extends PrefixFlags {
   readonly healthy: number;
   readonly node?: string;
   readonly rendered?: boolean;
@@ -23,7 +23,7 @@ export async function waitForService(
   context: Context,
   name: string,
   ids: readonly string[],
-  flags: WaitFlags,
+  flags: ServiceWaitFlags,
 ): Promise<void> {
   const json = isJson(context);
   checkNames(name, ...ids);

@@ -12,7 +12,7 @@ import {
   type FleetView,
   parseStoredRecord,
   resolveLayoutRoots,
-  type StoredRecord,
+  type StoredFleetRecord,
 } from './read-fleet.ts';
 
 /** The keys for a single change arrive on separate watches. This delay coalesces them into one update. */
@@ -38,10 +38,10 @@ export async function* watchFleet(
     );
   const tracker = new FreshnessTracker(warn, () => context.warn('Warning: the store was restored or rebuilt'));
   const roots = resolveLayoutRoots(scope);
-  const copies = new Map<string, Map<string, StoredRecord>>();
+  const copies = new Map<string, Map<string, StoredFleetRecord>>();
   let changed = new AbortController();
   const watchPrefix = async (prefix: string): Promise<void> => {
-    let copy = new Map<string, StoredRecord>();
+    let copy = new Map<string, StoredFleetRecord>();
     const set = (pair: KeyValue, isDeleted = false): void => {
       const record = isDeleted ? undefined : parseStoredRecord(pair, roots);
       if (record === undefined) copy.delete(pair.key);

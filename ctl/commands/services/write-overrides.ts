@@ -26,11 +26,11 @@ const GUARDED_INSTANCES_MAX = 2_048;
 const GUARDED_CONDITIONS_MAX = 64;
 const ATTEMPTS_MAX = 10;
 
-export type Target = Pick<InstanceStatus, 'name' | 'id' | 'node'> & Partial<Pick<InstanceStatus, 'instance'>>;
+export type TargetInstance = Pick<InstanceStatus, 'name' | 'id' | 'node'> & Partial<Pick<InstanceStatus, 'instance'>>;
 
 export type Edit =
   | { readonly weight: number | undefined }
-  | { readonly update: (before: DrainReasons, target: Target) => DrainReasons; readonly isResume?: true };
+  | { readonly update: (before: DrainReasons, target: TargetInstance) => DrainReasons; readonly isResume?: true };
 
 export interface OverrideResult extends InstanceName {
   readonly before: Override;
@@ -40,12 +40,12 @@ export interface OverrideResult extends InstanceName {
 }
 
 /** Resolves with additional conditions for the write, most important first. Rejects if the write must not proceed. */
-export type Guard = () => Promise<readonly Compare[]>;
+type Guard = () => Promise<readonly Compare[]>;
 
 /** If `guard` is given, all instances are updated in a single transaction. */
 export async function writeOverrides(
   context: Context,
-  instances: readonly Target[],
+  instances: readonly TargetInstance[],
   edit: Edit,
   guard?: Guard,
 ): Promise<OverrideResult[]> {
@@ -66,7 +66,7 @@ export async function writeOverrides(
 
 async function writeBatch(
   { client, call }: Context,
-  instances: readonly Target[],
+  instances: readonly TargetInstance[],
   edit: Edit,
   guardConditions: readonly Compare[] | undefined,
 ): Promise<OverrideResult[] | undefined> {
@@ -95,7 +95,7 @@ async function writeBatch(
   return isWritten ? plans.map(({ written }) => written) : undefined;
 }
 
-function planWrites(target: Target, override: KeyValue | undefined, drain: KeyValue | undefined, edit: Edit) {
+function planWrites(target: TargetInstance, override: KeyValue | undefined, drain: KeyValue | undefined, edit: Edit) {
   const { name, id } = target;
   const stored = parseOverride(override === undefined ? '{}' : decodeText(override.value));
   const before = stored instanceof InvalidRecord ? {} : stored;

@@ -5,7 +5,7 @@ import { type Context, PlainError } from '../../context/context.ts';
 import { promptSecret } from '../../input/prompt.ts';
 import { getStore } from './current-store.ts';
 import { V2ExitCode } from './exit.ts';
-import { extractErrorMessage, parseJsonResponse, type V2Request } from './store.ts';
+import { extractErrorMessage, parseJsonResponse, type V2HttpRequest } from './store.ts';
 
 interface Role {
   role: string;
@@ -58,7 +58,7 @@ export function addAuthCommands(program: Command, context: Context): void {
 const usageError = (text: string) => new PlainError(text, V2ExitCode.BAD_ARGUMENTS);
 
 /** Calls /v2/auth and returns the parsed response body. Throws if the request fails. */
-async function callAuth(context: Context, request: V2Request): Promise<unknown> {
+async function callAuth(context: Context, request: V2HttpRequest): Promise<unknown> {
   const reply = await getStore(context).call(request);
   if (reply.status !== 200 && reply.status !== 201) throw usageError(extractErrorMessage(reply));
   return reply.text.trim() === '' ? undefined : parseJsonResponse(reply);

@@ -5,13 +5,13 @@ import { PlainError } from '../../context/context.ts';
 import { toGoJsonString } from '../../output/go-json.ts';
 import { getStore } from './current-store.ts';
 import { V2ExitCode, v2Error } from './exit.ts';
-import { parseJsonResponse, type V2Request, type V2Response } from './store.ts';
+import { parseJsonResponse, type V2HttpRequest, type V2Response } from './store.ts';
 
-export interface V2Node {
+export interface V2JsonNode {
   key?: string;
   dir?: boolean;
   value?: string;
-  nodes?: V2Node[];
+  nodes?: V2JsonNode[];
   createdIndex?: number;
   modifiedIndex?: number;
   expiration?: string;
@@ -20,8 +20,8 @@ export interface V2Node {
 
 export interface V2Event {
   action: string;
-  node: V2Node;
-  prevNode?: V2Node;
+  node: V2JsonNode;
+  prevNode?: V2JsonNode;
   /** The X-Etcd-Index header. */
   index: number;
 }
@@ -40,7 +40,7 @@ export function keyPath(key: string): string {
 }
 
 /** Sends one request. Rejects with the server's error in etcdctl's format. */
-export async function callKeys(context: Context, call: V2Request): Promise<V2Event> {
+export async function callKeys(context: Context, call: V2HttpRequest): Promise<V2Event> {
   const reply = await getStore(context).call(call);
   if (reply.status === 200 || reply.status === 201) return parseEvent(reply);
   throw toKeyError(reply);
@@ -95,7 +95,7 @@ export function printEvent(context: Context, event: V2Event): void {
 }
 
 /** Serializes a node the way Go marshals the etcd client's struct. */
-function formatNodeJson(node: V2Node | undefined): string {
+function formatNodeJson(node: V2JsonNode | undefined): string {
   if (node === undefined) return 'null';
   const fields = [`"key":${toGoJsonString(node.key ?? '')}`];
   if (node.dir === true) fields.push('"dir":true');

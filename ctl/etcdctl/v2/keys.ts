@@ -13,7 +13,7 @@ import {
   keyPath,
   printEvent,
   printUnlessPlainDirectory,
-  type V2Node,
+  type V2JsonNode,
 } from './keys-api.ts';
 
 interface WriteFlags {
@@ -172,7 +172,7 @@ async function ls(context: Context, args: readonly string[], flags: ListFlags): 
   for (const node of event.node.nodes ?? []) printTree(context, node, flags.p === true);
 }
 
-function printTree(context: Context, node: V2Node, slash: boolean): void {
+function printTree(context: Context, node: V2JsonNode, slash: boolean): void {
   context.print(`${node.key}${slash && node.dir === true ? '/' : ''}`);
   for (const child of node.nodes ?? []) printTree(context, child, slash);
 }

@@ -23,7 +23,7 @@ export interface V2Settings {
   authorHeaders: Readonly<Record<string, string>>;
 }
 
-export interface V2Request {
+export interface V2HttpRequest {
   method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   path: string;
   query?: Record<string, string>;
@@ -66,13 +66,13 @@ export class V2Client {
    * Returns the response from the first member that responds. If none does, rejects with a CommandError that lists the
    * failed endpoints.
    */
-  async call(call: V2Request): Promise<V2Response> {
+  async call(call: V2HttpRequest): Promise<V2Response> {
     if (this.settings.sync && !this.#synced) await this.#sync();
     return this.callDirect(call);
   }
 
   /** Like `call`, but does not fetch the member list first. */
-  async callDirect(call: V2Request): Promise<V2Response> {
+  async callDirect(call: V2HttpRequest): Promise<V2Response> {
     const problems: string[] = [];
     for (const endpoint of this.#endpoints) {
       const { reply, problem, sent } = await this.callEndpoint(endpoint, call);
@@ -90,7 +90,7 @@ export class V2Client {
   /** Sends the request to a single endpoint. Returns the response, or the reason it failed. */
   async callEndpoint(
     endpoint: string,
-    call: V2Request,
+    call: V2HttpRequest,
   ): Promise<{ reply?: V2Response; problem?: string; sent: boolean }> {
     const socket = /^unixs?:/.test(endpoint) ? parseEndpoint(endpoint, false) : undefined;
     if (socket === undefined && !/^https?:\/\//.test(endpoint)) {
@@ -144,7 +144,7 @@ export class V2Client {
     return parseMembers(await this.callDirect({ method: 'GET', path: '/v2/members' }));
   }
 
-  async #send(url: URL, call: V2Request, socketPath?: string): Promise<V2Response> {
+  async #send(url: URL, call: V2HttpRequest, socketPath?: string): Promise<V2Response> {
     const { credentials, tls, authorHeaders } = this.settings;
     const body = encodeBody(call);
     const request = url.protocol === 'https:' ? secureRequest : plainRequest;
@@ -182,14 +182,14 @@ export class V2Client {
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-function encodeBody({ form, body }: V2Request): { type: string; text: string } | undefined {
+function encodeBody({ form, body }: V2HttpRequest): { type: string; text: string } | undefined {
   if (form !== undefined) {
     return { type: 'application/x-www-form-urlencoded', text: new URLSearchParams(form).toString() };
   }
   return body === undefined ? undefined : { type: 'application/json', text: JSON.stringify(body) };
 }
 
-function formatCurlCommand(url: URL, call: V2Request): string {
+function formatCurlCommand(url: URL, call: V2HttpRequest): string {
   const body = encodeBody(call);
   return `curl -X ${call.method} ${url}${body === undefined ? '' : ` -d ${JSON.stringify(body.text)}`}`;
 }

@@ -15,7 +15,7 @@ import { toPrefixRange } from '../../input/key-range.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { LatencyStats, Pacer } from './load.ts';
+import { LatencyStats, RequestPacer } from './load.ts';
 import { fetchResidentBytes } from './memory-metric.ts';
 
 interface CheckFlags {
@@ -134,7 +134,7 @@ async function checkPerf(context: Context, flags: PerfFlags): Promise<void> {
   await assertPrefixEmpty(context, flags.prefix);
   await withClients(context, count, async (clients) => {
     const bar = new ProgressBar(context.io.stderr, 'writing');
-    const pace = new Pacer(rate, flags.duration);
+    const pace = new RequestPacer(rate, flags.duration);
     const seconds = (value: number) => `${Math.round(value)}s`;
     const results = await runWriters(
       context,

@@ -5,7 +5,7 @@ import { sleep } from '../../../lib/async/wait.ts';
  * Paces requests at a fixed rate for a fixed duration, shared across all callers. Callers that fall behind do not have
  * to catch up.
  */
-export class Pacer {
+export class RequestPacer {
   readonly #startedAtMs = performance.now();
   readonly #intervalMs: number;
   readonly #endMs: number;

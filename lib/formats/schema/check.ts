@@ -4,21 +4,21 @@
  */
 
 import { DEPTH_MAX } from '../depth.ts';
-import { type DirectoryNode, evaluate, KeyPath } from './evaluate.ts';
+import { type DirectoryNode, evaluate, KeyRemainder } from './evaluate.ts';
 import type { Schema } from './schema.ts';
-import { type ByteString, decodeLenient } from './utf8.ts';
+import { decodeLenient, type Latin1Bytes } from './utf8.ts';
 import { isViolation, type Verdict } from './verdict.ts';
 
 /**
  * Returns the rule that the key-value pair violates, or undefined if it is valid. `name` is the key without the prefix.
  * Patterns may backtrack, so the running time is unbounded and callers must enforce a timeout.
  */
-export function findViolation(schema: Schema, name: ByteString, bytes: ByteString): string | undefined {
+export function findViolation(schema: Schema, name: Latin1Bytes, bytes: Latin1Bytes): string | undefined {
   const { names, marker } = schema.syntax.parseKey(decodeLenient(name), bytes === '');
   if (names.length === 0) return undefined;
   if (names.length > DEPTH_MAX) return `the key has more than ${DEPTH_MAX} levels of nesting`;
   return describeViolation(
-    evaluate(schema, schema.root, new KeyPath(names, { name: names.at(-1)!, bytes, marker, isPartial: true })),
+    evaluate(schema, schema.root, new KeyRemainder(names, { name: names.at(-1)!, bytes, marker, isPartial: true })),
   );
 }
 
@@ -32,7 +32,7 @@ export function findDirectoryViolation(
   directory: DirectoryNode,
 ): string | undefined {
   return describeViolation(
-    evaluate(schema, schema.root, names.length === 0 ? directory : new KeyPath(names, directory)),
+    evaluate(schema, schema.root, names.length === 0 ? directory : new KeyRemainder(names, directory)),
   );
 }
 

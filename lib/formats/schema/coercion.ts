@@ -4,17 +4,17 @@ import { detectFormat } from '../detect-format.ts';
 import { FormatError } from '../format-error.ts';
 import { parseJson } from '../json.ts';
 import { parseYaml } from '../yaml.ts';
-import type { Marker } from './key-syntax.ts';
+import type { TypeMarker } from './key-syntax.ts';
 import { findKeywordSpec, type Keywords, type Rules, type Type } from './keywords.ts';
 import type { Schema } from './schema.ts';
-import { type ByteString, decodeStrict } from './utf8.ts';
+import { decodeStrict, type Latin1Bytes } from './utf8.ts';
 
 /** A raw, untyped value from the store. */
-export interface StoredValue {
+export interface UntypedValue {
   /** The last segment of the key. */
   readonly name: string;
-  readonly bytes: ByteString;
-  readonly marker?: Marker | undefined;
+  readonly bytes: Latin1Bytes;
+  readonly marker?: TypeMarker | undefined;
   /** Other keys may hold the content of a marked list or map. */
   readonly isPartial?: boolean;
 }
@@ -110,7 +110,7 @@ export function parseTypedValue(schema: Schema, types: ReadonlySet<Type>, text: 
 }
 
 /** Returns the documents after the first, if the value is valid YAML and its key has a YAML extension. */
-export function parseAdditionalDocuments({ name, bytes }: StoredValue): unknown[] {
+export function parseAdditionalDocuments({ name, bytes }: UntypedValue): unknown[] {
   if (detectFormat(name) !== 'yaml' || !/\n(?:---|\.\.\.)/.test(bytes)) return [];
   return Array.from(parseYaml(decodeStrict(bytes) ?? '', { merge: true }), ({ data }) => data)
     .slice(1)
@@ -120,7 +120,7 @@ export function parseAdditionalDocuments({ name, bytes }: StoredValue): unknown[
 /** The parsed value, or a description of what was expected. */
 export type CoercionResult = { readonly value: unknown } | { readonly expected: string };
 
-export function coerceValue(schema: Schema, type: Type, { name, bytes }: StoredValue): CoercionResult {
+export function coerceValue(schema: Schema, type: Type, { name, bytes }: UntypedValue): CoercionResult {
   const text = decodeStrict(bytes);
   if (text === undefined) return { expected: 'a UTF-8 string' };
   const description = TYPE_DESCRIPTIONS[type];

@@ -11,8 +11,8 @@ import {
   getJsonType,
   inferTypes,
   parseAdditionalDocuments,
-  type StoredValue,
   TYPE_DESCRIPTIONS,
+  type UntypedValue,
 } from './coercion.ts';
 import type { Keywords, Rules, Type } from './keywords.ts';
 import { findRelaxedMatches, normalizeName } from './relaxed-binding.ts';
@@ -22,7 +22,7 @@ import { isViolation, prependPath, requireAll, requireAny, typeMismatch, type Ve
 
 /** All keys in a directory. */
 export interface DirectoryNode {
-  readonly children: ReadonlyMap<string, DirectoryNode | StoredValue>;
+  readonly children: ReadonlyMap<string, DirectoryNode | UntypedValue>;
   /** Names that exist but whose content is validated elsewhere, such as names from a lower layer. */
   readonly external: ReadonlySet<string>;
 }
@@ -31,13 +31,13 @@ const isDirectoryNode = (subject: unknown): subject is DirectoryNode =>
   isObject(subject) && subject.children instanceof Map;
 
 /** The remainder of a key (at least one segment) and its value. */
-export class KeyPath {
+export class KeyRemainder {
   readonly names: readonly string[];
-  readonly value: StoredValue | DirectoryNode;
+  readonly value: UntypedValue | DirectoryNode;
   /** Whether `names` is an alternate spelling of the key, in which case only the value can be invalid. */
   readonly isAlternateSpelling: boolean;
 
-  constructor(names: readonly string[], value: StoredValue | DirectoryNode, isRespelled = false) {
+  constructor(names: readonly string[], value: UntypedValue | DirectoryNode, isRespelled = false) {
     this.names = names;
     this.value = value;
     this.isAlternateSpelling = isRespelled;
@@ -47,12 +47,12 @@ export class KeyPath {
 /** Maximum number of allowed values to list in a message. */
 const LISTED_VALUES_MAX = 12;
 
-/** `subject` is a {@link KeyPath}, a {@link DirectoryNode} or a JSON value. */
+/** `subject` is a {@link KeyRemainder}, a {@link DirectoryNode} or a JSON value. */
 export function evaluate(schema: Schema, rules: Rules, subject: unknown): Verdict {
   if (typeof rules === 'boolean') return rules ? 'fits' : violation('the schema does not allow a value here');
   if (typeof subject === 'string' && schema.secrets.isSecret(subject)) return 'unknown';
   let own: Verdict;
-  if (subject instanceof KeyPath) own = evaluateKeyPath(schema, rules, subject);
+  if (subject instanceof KeyRemainder) own = evaluateKeyPath(schema, rules, subject);
   else
     own = isDirectoryNode(subject) ? evaluateDirectory(schema, rules, subject) : evaluateValue(schema, rules, subject);
   if (isViolation(own)) return own;
@@ -89,7 +89,11 @@ function* evaluateCombinators(schema: Schema, rules: Keywords, subject: unknown)
 // ---- keys
 
 /** Never returns a definite match, because the other keys in the directory are unknown. */
-function evaluateKeyPath(schema: Schema, rules: Keywords, { names, value, isAlternateSpelling }: KeyPath): Verdict {
+function evaluateKeyPath(
+  schema: Schema,
+  rules: Keywords,
+  { names, value, isAlternateSpelling }: KeyRemainder,
+): Verdict {
   const name = names[0]!;
   const types = getDeclaredTypes(rules);
   const isList = schema.syntax.isListIndex(name) && types?.includes('array') !== false;
@@ -97,7 +101,7 @@ function evaluateKeyPath(schema: Schema, rules: Keywords, { names, value, isAlte
   if (!isList && !isMap) return isAlternateSpelling ? 'unknown' : unexpectedNesting(types);
   const evaluateNested = (member: Rules, rest: readonly string[], isAlternate: boolean): Verdict =>
     rest.length > 0
-      ? evaluate(schema, member, new KeyPath(rest, value, isAlternate))
+      ? evaluate(schema, member, new KeyRemainder(rest, value, isAlternate))
       : evaluateNode(schema, member, value);
   const evaluateChild = (member: Rules) => evaluateNested(member, names.slice(1), isAlternateSpelling);
   const { properties } = rules;
@@ -122,7 +126,7 @@ function evaluateKeyPath(schema: Schema, rules: Keywords, { names, value, isAlte
 const unexpectedNesting = (types: readonly Type[]): Verdict =>
   typeMismatch(types.map((type) => `${TYPE_DESCRIPTIONS[type]} instead of nested keys`));
 
-function evaluateNode(schema: Schema, rules: Rules, node: StoredValue | DirectoryNode): Verdict {
+function evaluateNode(schema: Schema, rules: Rules, node: UntypedValue | DirectoryNode): Verdict {
   return isDirectoryNode(node) ? evaluate(schema, rules, node) : evaluateStoredValue(schema, rules, node);
 }
 
@@ -154,7 +158,7 @@ function evaluateDirectory(schema: Schema, rules: Keywords, { children, external
         : findRelaxedMatches(properties, [name])) {
         yield prependPath(
           name,
-          rest.length === 0 ? evaluateChild(member) : evaluate(schema, member, new KeyPath(rest, node, true)),
+          rest.length === 0 ? evaluateChild(member) : evaluate(schema, member, new KeyRemainder(rest, node, true)),
         );
       }
     }
@@ -172,7 +176,7 @@ function evaluateIndex(rules: Keywords, index: number, evaluateChild: (member: R
   return tooMany === undefined ? evaluateChild(getItemRules(rules, index)) : violation(tooMany);
 }
 
-function evaluateStoredValue(schema: Schema, rules: Rules, stored: StoredValue): Verdict {
+function evaluateStoredValue(schema: Schema, rules: Rules, stored: UntypedValue): Verdict {
   if (typeof rules === 'boolean' || schema.secrets.isSecret(stored.bytes)) return evaluate(schema, rules, stored.bytes);
   const types = new Set(inferTypes(schema, rules));
   if (stored.marker !== undefined) {

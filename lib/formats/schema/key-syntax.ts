@@ -1,9 +1,9 @@
 /** The type that a key with an empty value declares. */
-export type Marker = 'list' | 'map' | 'null';
+export type TypeMarker = 'list' | 'map' | 'null';
 
 /** Defines how keys map to the document that a schema describes. Supplied by the caller. */
 export interface KeySyntax {
-  parseKey(key: string, isValueEmpty: boolean): { names: string[]; marker: Marker | undefined };
+  parseKey(key: string, isValueEmpty: boolean): { names: string[]; marker: TypeMarker | undefined };
   isListIndex(name: string): boolean;
   /** Matches each encrypted part of a value, which cannot be validated. Must have the `g` flag. */
   readonly secret: RegExp;

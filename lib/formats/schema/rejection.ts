@@ -1,5 +1,5 @@
 /** Validation timeouts and rejection messages. Kept separate from the validator, which few processes need to load. */
-import { type ByteString, decodeLenient } from './utf8.ts';
+import { decodeLenient, type Latin1Bytes } from './utf8.ts';
 
 /** Maximum length of a key or rule in a message, because gRPC sends the message in a header. */
 const DISPLAY_LENGTH_MAX = 300;
@@ -17,7 +17,7 @@ export const VALIDATION_TIMEOUT_MESSAGE =
  * Formats a message such as `/web/port: expected an integer (schema of /web/)`. If `prefix` is omitted, `key` is the
  * schema's own key.
  */
-export function formatSchemaRejection(key: ByteString, rule: string, prefix?: ByteString): string {
+export function formatSchemaRejection(key: Latin1Bytes, rule: string, prefix?: Latin1Bytes): string {
   const schema = prefix === undefined ? '' : ` (schema of ${toDisplayText(decodeLenient(prefix))})`;
   return `${toDisplayText(decodeLenient(key))}: ${toDisplayText(rule)}${schema}`;
 }

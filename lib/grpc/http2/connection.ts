@@ -6,9 +6,9 @@ import type { Duplex } from 'node:stream';
 import { isCertificateMissing, readCommonName } from './common-name.ts';
 import {
   CLIENT_PREFACE,
-  ErrorCode,
   encodeSettings,
   FrameType,
+  Http2ErrorCode,
   INITIAL_WINDOW_BYTES,
   putUint32,
   Setting,
@@ -33,7 +33,7 @@ export interface Http2Options extends Partial<Http2Limits> {
 
 /** Why a connection ended. `code` is the error code of the GOAWAY, or NO_ERROR; `text` is a description for logs. */
 export interface ConnectionEnd {
-  readonly code: ErrorCode;
+  readonly code: Http2ErrorCode;
   readonly text: string;
 }
 
@@ -70,7 +70,7 @@ export class Http2Connection {
   #ended = false;
   /** Deadline for the peer to read the last frame. Set once that frame is written. */
   #lingerUntilMs: number | undefined;
-  #endReason: ConnectionEnd = { code: ErrorCode.NO_ERROR, text: 'closed by the peer' };
+  #endReason: ConnectionEnd = { code: Http2ErrorCode.NO_ERROR, text: 'closed by the peer' };
 
   /** Takes over a socket whose next bytes should be the client's preface. */
   constructor(socket: Duplex, options: Http2Options) {
@@ -104,7 +104,7 @@ export class Http2Connection {
     socket.on('end', () => this.destroy());
     socket.on('drain', () => this.#onDrain());
     socket.on('error', (error: Error) => {
-      this.#recordEndReason(ErrorCode.NO_ERROR, error.message);
+      this.#recordEndReason(Http2ErrorCode.NO_ERROR, error.message);
       this.destroy();
     });
     socket.on('close', () => this.destroy());
@@ -133,15 +133,15 @@ export class Http2Connection {
    */
   shutdown(): void {
     if (this.#shutdownMs !== undefined || this.#ended) return;
-    this.#recordEndReason(ErrorCode.NO_ERROR, 'shut down');
+    this.#recordEndReason(Http2ErrorCode.NO_ERROR, 'shut down');
     this.#shutdownMs = performance.now();
-    this.#sendGoaway(STREAM_ID_MAX, ErrorCode.NO_ERROR, 'server is shutting down');
+    this.#sendGoaway(STREAM_ID_MAX, Http2ErrorCode.NO_ERROR, 'server is shutting down');
     this.#sender.writeControlFrame(FrameType.PING, 0, SHUTDOWN_PING);
   }
 
   /** Closes the socket immediately, and all open streams with it. */
   destroy(): void {
-    this.#endStreams({ by: 'connection', code: ErrorCode.CANCEL });
+    this.#endStreams({ by: 'connection', code: Http2ErrorCode.CANCEL });
     this.#sender.close();
     removeTickListener(this);
     this.#socket.destroy();
@@ -159,7 +159,7 @@ export class Http2Connection {
     if (this.#prefaceBytes < CLIENT_PREFACE.length) {
       for (; at < chunk.length && this.#prefaceBytes < CLIENT_PREFACE.length; at++) {
         if (chunk[at] !== CLIENT_PREFACE[this.#prefaceBytes++]) {
-          this.#fail(ErrorCode.PROTOCOL_ERROR, 'invalid connection preface');
+          this.#fail(Http2ErrorCode.PROTOCOL_ERROR, 'invalid connection preface');
           return;
         }
       }
@@ -191,7 +191,7 @@ export class Http2Connection {
 
   // ---- shutdown
 
-  #sendGoaway(lastStreamId: number, code: ErrorCode, debug: string): void {
+  #sendGoaway(lastStreamId: number, code: Http2ErrorCode, debug: string): void {
     const text = Buffer.from(debug);
     const payload = Buffer.allocUnsafe(8 + text.length);
     putUint32(payload, putUint32(payload, 0, lastStreamId), code);
@@ -206,7 +206,7 @@ export class Http2Connection {
     const { streams } = this.#receiver;
     if (streams.maxServedId !== STREAM_ID_MAX || this.#ended) return;
     streams.maxServedId = streams.lastId;
-    this.#sendGoaway(streams.lastId, ErrorCode.NO_ERROR, 'server is shutting down');
+    this.#sendGoaway(streams.lastId, Http2ErrorCode.NO_ERROR, 'server is shutting down');
     this.#endIfDone();
   }
 
@@ -217,7 +217,7 @@ export class Http2Connection {
   }
 
   /** Connection error: sends GOAWAY, closes all streams and gives the peer `lingerMs` to read it. */
-  #fail(code: ErrorCode, text: string): void {
+  #fail(code: Http2ErrorCode, text: string): void {
     if (this.#ended) return;
     this.#recordEndReason(code, text);
     this.#sendGoaway(this.#receiver.streams.lastId, code, text);
@@ -242,7 +242,7 @@ export class Http2Connection {
     this.#socket.resume();
   }
 
-  #recordEndReason(code: ErrorCode, text: string): void {
+  #recordEndReason(code: Http2ErrorCode, text: string): void {
     if (!this.#ended) this.#endReason = { code, text };
   }
 
@@ -257,18 +257,18 @@ export class Http2Connection {
     }
     const timeout = this.#findExpiredTimeout(nowMs);
     if (timeout !== undefined) {
-      this.#fail(ErrorCode.ENHANCE_YOUR_CALM, timeout);
+      this.#fail(Http2ErrorCode.ENHANCE_YOUR_CALM, timeout);
       return;
     }
     if (this.#isWriteStalled(nowMs)) {
-      this.#recordEndReason(ErrorCode.NO_ERROR, 'write timeout: the peer is not reading');
+      this.#recordEndReason(Http2ErrorCode.NO_ERROR, 'write timeout: the peer is not reading');
       this.destroy();
       return;
     }
     if (this.#sender.queuedBytes > 0) {
       for (const stream of this.#receiver.streams.listOpen()) {
         // INTERNAL_ERROR, so that gRPC clients treat it as a transport failure and retry.
-        if (stream.isStalled(nowMs)) stream.reset(ErrorCode.INTERNAL_ERROR);
+        if (stream.isStalled(nowMs)) stream.reset(Http2ErrorCode.INTERNAL_ERROR);
       }
     }
     if (this.#shutdownMs !== undefined && nowMs - this.#shutdownMs >= this.#limits.shutdownNoticeMs) {
@@ -315,7 +315,7 @@ export class Http2Connection {
     const verdict = keepalive.check(nowMs);
     if (verdict === 'ping') this.#sender.writeControlFrame(FrameType.PING, 0, KEEPALIVE_PING);
     else if (verdict === 'close') {
-      this.#recordEndReason(ErrorCode.NO_ERROR, 'keepalive timeout: no response to a ping');
+      this.#recordEndReason(Http2ErrorCode.NO_ERROR, 'keepalive timeout: no response to a ping');
       this.destroy();
     }
   }

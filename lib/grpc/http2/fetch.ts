@@ -1,5 +1,5 @@
 /** Serves HTTP/2 requests with a fetch handler (`Request` in, `Response` out), with backpressure on both bodies. */
-import { ErrorCode } from './frames.ts';
+import { Http2ErrorCode } from './frames.ts';
 import type { HeaderField, RequestHeaders } from './header-list.ts';
 import { encodeHeaderBlock } from './hpack.ts';
 import type { CloseReason, Http2Stream, StreamEvents } from './stream.ts';
@@ -35,7 +35,7 @@ export function serveFetch(
   exchange.run(fetch).catch((error: unknown) => {
     if (stream.closed) return;
     onError(error);
-    if (stream.headersSent) stream.reset(ErrorCode.INTERNAL_ERROR);
+    if (stream.headersSent) stream.reset(Http2ErrorCode.INTERNAL_ERROR);
     else sendStatus(stream, 500);
   });
 }
@@ -108,7 +108,7 @@ class Exchange implements StreamEvents {
     if (this.#bodyBytes > this.#limits.bodyBytesMax) {
       this.#body?.error(new Error('request body too large'));
       this.#body = undefined;
-      if (this.#stream.headersSent) this.#stream.reset(ErrorCode.CANCEL);
+      if (this.#stream.headersSent) this.#stream.reset(Http2ErrorCode.CANCEL);
       else sendStatus(this.#stream, 413);
     } else if (this.#body === undefined)
       this.#stream.markConsumed(size); // the handler does not read the body

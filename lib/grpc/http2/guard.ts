@@ -4,7 +4,7 @@
  */
 import { TokenBucket } from './budget.ts';
 import { ConnectionError } from './connection-error.ts';
-import { ErrorCode } from './frames.ts';
+import { Http2ErrorCode } from './frames.ts';
 import type { Http2Limits } from './limits.ts';
 
 /** Control frames allowed in return for each frame that advances a request: its two WINDOW_UPDATEs. */
@@ -26,18 +26,19 @@ export class FloodGuard {
 
   /** Charges for a stream that the peer reset, or that we reset because of a peer error. */
   chargeReset(): void {
-    if (!this.#resetBudget.spend(1)) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many stream resets');
+    if (!this.#resetBudget.spend(1))
+      throw new ConnectionError(Http2ErrorCode.ENHANCE_YOUR_CALM, 'too many stream resets');
   }
 
   chargeControl(cost: number): void {
     if (!this.#controlFrameBudget.spend(cost))
-      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many control frames');
+      throw new ConnectionError(Http2ErrorCode.ENHANCE_YOUR_CALM, 'too many control frames');
   }
 
   /** Must be called before an acknowledgment or a reset is written. */
   chargeReply(): void {
     if (++this.#pendingReplies > this.#pendingRepliesMax) {
-      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many unread acknowledgements and resets');
+      throw new ConnectionError(Http2ErrorCode.ENHANCE_YOUR_CALM, 'too many unread acknowledgements and resets');
     }
   }
 

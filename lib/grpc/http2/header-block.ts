@@ -1,6 +1,6 @@
 /** Assembles a header block that spans HEADERS and CONTINUATION frames (RFC 9113 section 4.3), within limits. */
 import { ConnectionError } from './connection-error.ts';
-import { ErrorCode } from './frames.ts';
+import { Http2ErrorCode } from './frames.ts';
 import type { Http2Limits } from './limits.ts';
 
 export class HeaderBlock {
@@ -39,7 +39,7 @@ export class HeaderBlock {
     this.#continuations++;
     this.#bytes += fragment.length;
     if (this.#continuations > this.#limits.continuationsMax || this.#bytes > this.#limits.headerBlockBytesMax) {
-      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'header block too large');
+      throw new ConnectionError(Http2ErrorCode.ENHANCE_YOUR_CALM, 'header block too large');
     }
     this.#fragments.push(Buffer.from(fragment)); // copy, because a view would retain the whole received chunk
   }

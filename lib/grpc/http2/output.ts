@@ -23,14 +23,14 @@ const EMPTY_BUFFER = Buffer.alloc(0);
  * `setImmediate` would delay the first response of a poll phase until its last request was handled; a microtask would
  * run before other microtasks that also write responses.
  */
-const dirtyOutputs: Output[] = [];
+const dirtyOutputs: SocketOutput[] = [];
 
 function flushDirtyOutputs(): void {
   for (let i = 0; i < dirtyOutputs.length; i++) dirtyOutputs[i]!.flushScheduled();
   dirtyOutputs.length = 0;
 }
 
-export class Output {
+export class SocketOutput {
   readonly #socket: Duplex;
   readonly #onFlush: () => void;
   /** A plain socket is done with a written buffer once its own queue is empty; other streams may keep a reference. */

@@ -5,10 +5,10 @@
 import { ConnectionError } from './connection-error.ts';
 import { FrameReader, type FrameSink } from './frame-reader.ts';
 import {
-  ErrorCode,
   Flag,
   FRAME_BYTES_MAX,
   FrameType,
+  Http2ErrorCode,
   INITIAL_WINDOW_BYTES,
   readUint31,
   readUint32,
@@ -33,7 +33,7 @@ export interface ReceiverOwner {
   readonly totals: ConnectionTotals | undefined;
   onStream(stream: Http2Stream): void;
   /** Ends the connection with an error. */
-  fail(code: ErrorCode, text: string): void;
+  fail(code: Http2ErrorCode, text: string): void;
   /** The last open stream has closed. */
   onIdle(): void;
   /** The peer has sent GOAWAY. */
@@ -105,18 +105,18 @@ export class Receiver implements FrameSink, StreamOwner {
   onFrame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): boolean {
     try {
       if (!this.settingsReceived && (type !== FrameType.SETTINGS || (flags & Flag.ACK) !== 0)) {
-        throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'the first frame is not SETTINGS');
+        throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'the first frame is not SETTINGS');
       }
       if (
         this.headerBlock !== undefined &&
         (type !== FrameType.CONTINUATION || streamId !== this.headerBlock.streamId)
       ) {
-        throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'expected a CONTINUATION frame');
+        throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'expected a CONTINUATION frame');
       }
       this.#dispatch(type, flags, streamId, bytes, start, end);
     } catch (error) {
       if (error instanceof ConnectionError) this.#owner.fail(error.code, error.message);
-      else if (error instanceof HpackError) this.#owner.fail(ErrorCode.COMPRESSION_ERROR, error.message);
+      else if (error instanceof HpackError) this.#owner.fail(Http2ErrorCode.COMPRESSION_ERROR, error.message);
       else throw error;
     }
     return !this.#stopped;
@@ -124,7 +124,7 @@ export class Receiver implements FrameSink, StreamOwner {
 
   /** Called by the FrameReader. */
   onOversizedFrame(): void {
-    this.#owner.fail(ErrorCode.FRAME_SIZE_ERROR, 'frame larger than SETTINGS_MAX_FRAME_SIZE');
+    this.#owner.fail(Http2ErrorCode.FRAME_SIZE_ERROR, 'frame larger than SETTINGS_MAX_FRAME_SIZE');
   }
 
   #dispatch(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
@@ -157,7 +157,7 @@ export class Receiver implements FrameSink, StreamOwner {
         this.#onGoaway(streamId, end - start);
         break;
       case FrameType.PUSH_PROMISE:
-        throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'PUSH_PROMISE from a client');
+        throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'PUSH_PROMISE from a client');
       default: // RFC 9113 section 5.5
         this.guard.chargeControl(1);
     }
@@ -166,11 +166,11 @@ export class Receiver implements FrameSink, StreamOwner {
   // ---- frames
 
   #onData(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
-    if (streamId === 0) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'DATA on stream 0');
+    if (streamId === 0) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'DATA on stream 0');
     const flowBytes = end - start;
     if ((flags & Flag.PADDED) !== 0) [start, end] = unpad(bytes, start, end);
     this.#window -= flowBytes;
-    if (this.#window < 0) throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'connection window exceeded');
+    if (this.#window < 0) throw new ConnectionError(Http2ErrorCode.FLOW_CONTROL_ERROR, 'connection window exceeded');
     const endStream = (flags & Flag.END_STREAM) !== 0;
     if (end > start) this.guard.recordProgress();
     else if (!endStream) this.guard.chargeControl(1);
@@ -185,14 +185,14 @@ export class Receiver implements FrameSink, StreamOwner {
     // No handler consumes padding, so its credit is returned here.
     if (flowBytes > end - start) this.returnCredit(flowBytes - (end - start));
     const { contentLength } = stream.headers;
-    let error: ErrorCode | undefined;
-    if (stream.requestEnded) error = ErrorCode.STREAM_CLOSED;
-    else if (stream.receiveWindow < 0) error = ErrorCode.FLOW_CONTROL_ERROR;
+    let error: Http2ErrorCode | undefined;
+    if (stream.requestEnded) error = Http2ErrorCode.STREAM_CLOSED;
+    else if (stream.receiveWindow < 0) error = Http2ErrorCode.FLOW_CONTROL_ERROR;
     else if (
       contentLength >= 0 &&
       (endStream ? stream.receivedBytes !== contentLength : stream.receivedBytes > contentLength)
     )
-      error = ErrorCode.PROTOCOL_ERROR;
+      error = Http2ErrorCode.PROTOCOL_ERROR;
     if (error !== undefined) {
       this.returnCredit(end - start);
       this.#rejectStream(stream, error);
@@ -205,12 +205,12 @@ export class Receiver implements FrameSink, StreamOwner {
 
   #onHeaders(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
     if ((streamId & 1) === 0)
-      throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'HEADERS on a stream id that is not client-initiated');
+      throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'HEADERS on a stream id that is not client-initiated');
     if ((flags & Flag.PADDED) !== 0) [start, end] = unpad(bytes, start, end);
     let selfDependent = false;
     if ((flags & Flag.PRIORITY) !== 0) {
       if (end - start < 5)
-        throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'HEADERS too short for its priority fields');
+        throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'HEADERS too short for its priority fields');
       selfDependent = readUint31(bytes, start) === streamId;
       start += 5;
     }
@@ -225,7 +225,7 @@ export class Receiver implements FrameSink, StreamOwner {
 
   #onContinuation(flags: number, bytes: Buffer, start: number, end: number): void {
     const block = this.headerBlock;
-    if (block === undefined) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'CONTINUATION without HEADERS');
+    if (block === undefined) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'CONTINUATION without HEADERS');
     block.add(bytes.subarray(start, end));
     if ((flags & Flag.END_HEADERS) === 0) return;
     this.headerBlock = undefined;
@@ -240,18 +240,18 @@ export class Receiver implements FrameSink, StreamOwner {
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
       if (!this.streams.mayReceiveLateFrames(streamId) && !this.streams.endedRecently(streamId)) {
-        throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'stream ids must increase');
+        throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'stream ids must increase');
       }
       this.#onClosedStream(streamId, 'HEADERS');
       this.guard.chargeControl(1);
       return;
     }
     const { contentLength } = stream.headers;
-    if (stream.requestEnded) this.#rejectStream(stream, ErrorCode.STREAM_CLOSED);
+    if (stream.requestEnded) this.#rejectStream(stream, Http2ErrorCode.STREAM_CLOSED);
     else if (!endStream || selfDependent || !list.isTrailerSection)
-      this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
+      this.#rejectStream(stream, Http2ErrorCode.PROTOCOL_ERROR);
     else if (contentLength >= 0 && contentLength !== stream.receivedBytes) {
-      this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
+      this.#rejectStream(stream, Http2ErrorCode.PROTOCOL_ERROR);
     } else {
       stream.requestEnded = true;
       stream.events.end();
@@ -267,12 +267,12 @@ export class Receiver implements FrameSink, StreamOwner {
     }
     const headers = list.request;
     const isFull = this.streams.size >= this.#limits.maxConcurrentStreams || this.streams.isGlobalLimitReached;
-    if (isFull) this.#rejectNewStream(streamId, ErrorCode.REFUSED_STREAM);
+    if (isFull) this.#rejectNewStream(streamId, Http2ErrorCode.REFUSED_STREAM);
     else if (list.tooLarge) {
       this.sender.writeHeaders(streamId, HEADERS_TOO_LARGE, true);
-      if (!endStream) this.#rejectNewStream(streamId, ErrorCode.NO_ERROR);
+      if (!endStream) this.#rejectNewStream(streamId, Http2ErrorCode.NO_ERROR);
     } else if (headers === undefined || selfDependent || (endStream && headers.contentLength > 0)) {
-      this.#rejectNewStream(streamId, ErrorCode.PROTOCOL_ERROR);
+      this.#rejectNewStream(streamId, Http2ErrorCode.PROTOCOL_ERROR);
     } else {
       this.guard.recordProgress();
       const stream = new Http2Stream(this, streamId, headers, this.#streamWindow);
@@ -284,28 +284,30 @@ export class Receiver implements FrameSink, StreamOwner {
   }
 
   #onWindowUpdate(streamId: number, bytes: Buffer, start: number, end: number): void {
-    if (end - start !== 4) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'WINDOW_UPDATE is not 4 bytes');
+    if (end - start !== 4) throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'WINDOW_UPDATE is not 4 bytes');
     this.guard.chargeControl(1);
     const increment = readUint31(bytes, start);
     const sender = this.sender;
     if (streamId === 0) {
-      if (increment === 0) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'WINDOW_UPDATE with an increment of 0');
+      if (increment === 0)
+        throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'WINDOW_UPDATE with an increment of 0');
       sender.window += increment;
       if (sender.window > WINDOW_BYTES_MAX) {
-        throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'connection window above 2^31-1');
+        throw new ConnectionError(Http2ErrorCode.FLOW_CONTROL_ERROR, 'connection window above 2^31-1');
       }
       sender.pump();
       return;
     }
     const stream = this.streams.get(streamId);
     if (stream === undefined) this.#assertNotIdle(streamId, 'WINDOW_UPDATE');
-    else if (increment === 0) this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
-    else if (stream.sendWindow + increment > WINDOW_BYTES_MAX) this.#rejectStream(stream, ErrorCode.FLOW_CONTROL_ERROR);
+    else if (increment === 0) this.#rejectStream(stream, Http2ErrorCode.PROTOCOL_ERROR);
+    else if (stream.sendWindow + increment > WINDOW_BYTES_MAX)
+      this.#rejectStream(stream, Http2ErrorCode.FLOW_CONTROL_ERROR);
     else stream.adjustSendWindow(increment);
   }
 
   #onReset(streamId: number, bytes: Buffer, start: number, end: number): void {
-    if (end - start !== 4) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'RST_STREAM is not 4 bytes');
+    if (end - start !== 4) throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'RST_STREAM is not 4 bytes');
     const stream = this.streams.get(streamId);
     if (stream === undefined) {
       this.#assertNotIdle(streamId, 'RST_STREAM');
@@ -317,8 +319,8 @@ export class Receiver implements FrameSink, StreamOwner {
   }
 
   #onPing(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
-    if (streamId !== 0) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'PING on a stream');
-    if (end - start !== 8) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'PING is not 8 bytes');
+    if (streamId !== 0) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'PING on a stream');
+    if (end - start !== 8) throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'PING is not 8 bytes');
     this.guard.chargeControl(1);
     if ((flags & Flag.ACK) !== 0) {
       this.#owner.onPingAck(bytes.subarray(start, end));
@@ -329,24 +331,24 @@ export class Receiver implements FrameSink, StreamOwner {
     const replied = this.sender.repliedSincePing;
     this.sender.repliedSincePing = false;
     if (!this.keepalive.recordPing(performance.now(), replied, this.streams.size)) {
-      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too_many_pings');
+      throw new ConnectionError(Http2ErrorCode.ENHANCE_YOUR_CALM, 'too_many_pings');
     }
   }
 
   #onSettings(flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {
     const length = end - start;
-    if (streamId !== 0) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'SETTINGS on a stream');
+    if (streamId !== 0) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'SETTINGS on a stream');
     if ((flags & Flag.ACK) !== 0) {
       if (length !== 0)
-        throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'SETTINGS acknowledgement with a payload');
+        throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'SETTINGS acknowledgement with a payload');
       this.guard.chargeControl(1);
       this.#onSettingsAck();
       return;
     }
     if (length % 6 !== 0)
-      throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'SETTINGS is not a multiple of 6 bytes');
+      throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'SETTINGS is not a multiple of 6 bytes');
     if (length / 6 > this.#limits.settingsEntriesMax) {
-      throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many settings in one frame');
+      throw new ConnectionError(Http2ErrorCode.ENHANCE_YOUR_CALM, 'too many settings in one frame');
     }
     this.settingsReceived = true;
     const { initialWindow } = parseSettings(bytes, start, end);
@@ -364,7 +366,7 @@ export class Receiver implements FrameSink, StreamOwner {
     if (difference === 0) return;
     for (const stream of this.streams.listOpen()) {
       if (stream.sendWindow + difference > WINDOW_BYTES_MAX) {
-        throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'stream window above 2^31-1');
+        throw new ConnectionError(Http2ErrorCode.FLOW_CONTROL_ERROR, 'stream window above 2^31-1');
       }
       stream.adjustSendWindow(difference);
     }
@@ -381,18 +383,18 @@ export class Receiver implements FrameSink, StreamOwner {
   }
 
   #onPriority(streamId: number, bytes: Buffer, start: number, end: number): void {
-    if (streamId === 0) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'PRIORITY on stream 0');
-    if (end - start !== 5) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'PRIORITY is not 5 bytes');
+    if (streamId === 0) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'PRIORITY on stream 0');
+    if (end - start !== 5) throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'PRIORITY is not 5 bytes');
     this.guard.chargeControl(1);
     if (readUint31(bytes, start) !== streamId) return;
     const stream = this.streams.get(streamId);
-    if (stream === undefined) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'stream depends on itself');
-    this.#rejectStream(stream, ErrorCode.PROTOCOL_ERROR);
+    if (stream === undefined) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'stream depends on itself');
+    this.#rejectStream(stream, Http2ErrorCode.PROTOCOL_ERROR);
   }
 
   #onGoaway(streamId: number, length: number): void {
-    if (streamId !== 0) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'GOAWAY on a stream');
-    if (length < 8) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'GOAWAY is less than 8 bytes');
+    if (streamId !== 0) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'GOAWAY on a stream');
+    if (length < 8) throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'GOAWAY is less than 8 bytes');
     this.guard.chargeControl(1);
     this.#owner.onGoaway();
   }
@@ -406,25 +408,25 @@ export class Receiver implements FrameSink, StreamOwner {
   #onClosedStream(streamId: number, frameName: string): void {
     this.#assertNotIdle(streamId, frameName);
     if (!this.streams.mayReceiveLateFrames(streamId)) {
-      throw new ConnectionError(ErrorCode.STREAM_CLOSED, `${frameName} on a closed stream`);
+      throw new ConnectionError(Http2ErrorCode.STREAM_CLOSED, `${frameName} on a closed stream`);
     }
   }
 
   #assertNotIdle(streamId: number, frameName: string): void {
     if (!this.streams.wasUsed(streamId)) {
-      throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, `${frameName} on an idle stream`);
+      throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, `${frameName} on an idle stream`);
     }
   }
 
   /** Resets a stream because of a peer error. This counts as a reset by the peer (CVE-2025-8671). */
-  #rejectStream(stream: Http2Stream, code: ErrorCode): void {
+  #rejectStream(stream: Http2Stream, code: Http2ErrorCode): void {
     this.guard.chargeReply();
     stream.reset(code);
     this.guard.chargeReset();
   }
 
   /** Like {@link #rejectStream}, for a request that has no stream object yet. */
-  #rejectNewStream(streamId: number, code: ErrorCode): void {
+  #rejectNewStream(streamId: number, code: Http2ErrorCode): void {
     this.guard.chargeReply();
     this.sender.writeUint32Frame(FrameType.RST_STREAM, streamId, code);
     this.streams.rememberReset(streamId);
@@ -453,8 +455,8 @@ export class Receiver implements FrameSink, StreamOwner {
 
 /** The start and end of the payload without its padding (RFC 9113 section 6.1). */
 function unpad(bytes: Buffer, start: number, end: number): [start: number, end: number] {
-  if (start === end) throw new ConnectionError(ErrorCode.FRAME_SIZE_ERROR, 'padded frame without a pad length');
+  if (start === end) throw new ConnectionError(Http2ErrorCode.FRAME_SIZE_ERROR, 'padded frame without a pad length');
   const unpadded = end - bytes[start]!;
-  if (unpadded <= start) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'padding longer than the frame');
+  if (unpadded <= start) throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'padding longer than the frame');
   return [start + 1, unpadded];
 }

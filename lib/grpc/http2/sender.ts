@@ -14,7 +14,7 @@ import {
 } from './frames.ts';
 import type { FloodGuard } from './guard.ts';
 import type { Http2Limits } from './limits.ts';
-import { Output, REFERENCE_BYTES_MIN } from './output.ts';
+import { REFERENCE_BYTES_MIN, SocketOutput } from './output.ts';
 
 /** Counters shared across connections, so that clients cannot collectively exhaust memory. */
 export interface ConnectionTotals {
@@ -40,7 +40,7 @@ export interface QueuedStream {
 }
 
 export class Sender {
-  readonly output: Output;
+  readonly output: SocketOutput;
   readonly limits: Http2Limits;
   /** The peer's window for the connection. */
   window = INITIAL_WINDOW_BYTES;
@@ -62,7 +62,7 @@ export class Sender {
     this.#totals = totals;
     this.limits = limits;
     this.#guard = guard;
-    this.output = new Output(socket, () => this.#onFlush());
+    this.output = new SocketOutput(socket, () => this.#onFlush());
   }
 
   addQueuedBytes(bytes: number): void {

@@ -1,7 +1,7 @@
 /** Parses and checks the peer's SETTINGS (RFC 9113 section 6.5). */
 
 import { ConnectionError } from './connection-error.ts';
-import { ErrorCode, FRAME_BYTES_MAX, readUint32, Setting, WINDOW_BYTES_MAX } from './frames.ts';
+import { FRAME_BYTES_MAX, Http2ErrorCode, readUint32, Setting, WINDOW_BYTES_MAX } from './frames.ts';
 
 const FRAME_SIZE_SETTING_MAX = 0xffffff;
 
@@ -18,17 +18,18 @@ export function parseSettings(bytes: Uint8Array, start: number, end: number): Pe
     const value = readUint32(bytes, at + 2);
     switch ((bytes[at]! << 8) | bytes[at + 1]!) {
       case Setting.ENABLE_PUSH:
-        if (value > 1) throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'SETTINGS_ENABLE_PUSH is neither 0 nor 1');
+        if (value > 1)
+          throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'SETTINGS_ENABLE_PUSH is neither 0 nor 1');
         break;
       case Setting.INITIAL_WINDOW_SIZE:
         if (value > WINDOW_BYTES_MAX) {
-          throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'SETTINGS_INITIAL_WINDOW_SIZE beyond 2^31-1');
+          throw new ConnectionError(Http2ErrorCode.FLOW_CONTROL_ERROR, 'SETTINGS_INITIAL_WINDOW_SIZE beyond 2^31-1');
         }
         initialWindow = value;
         break;
       case Setting.MAX_FRAME_SIZE:
         if (value < FRAME_BYTES_MAX || value > FRAME_SIZE_SETTING_MAX) {
-          throw new ConnectionError(ErrorCode.PROTOCOL_ERROR, 'SETTINGS_MAX_FRAME_SIZE out of range');
+          throw new ConnectionError(Http2ErrorCode.PROTOCOL_ERROR, 'SETTINGS_MAX_FRAME_SIZE out of range');
         }
         break;
       default: // unknown settings are ignored (RFC 9113 section 6.5.2)

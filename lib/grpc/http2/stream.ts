@@ -4,7 +4,7 @@
  */
 import { assert } from '../../../core/util/assert.ts';
 import { allocateBytes } from '../../../core/util/bytes.ts';
-import { ErrorCode, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType } from './frames.ts';
+import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameType, Http2ErrorCode } from './frames.ts';
 import type { HeaderField, RequestHeaders } from './header-list.ts';
 import { encodeHeaderBlock } from './hpack.ts';
 import { BUFFER_BYTES_MAX, REFERENCE_BYTES_MIN } from './output.ts';
@@ -51,7 +51,7 @@ export interface StreamOwner {
  */
 const COPIED_BYTES_MAX = BUFFER_BYTES_MAX - FRAME_HEADER_BYTES;
 
-const COMPLETE: CloseReason = Object.freeze({ by: 'complete', code: ErrorCode.NO_ERROR });
+const COMPLETE: CloseReason = Object.freeze({ by: 'complete', code: Http2ErrorCode.NO_ERROR });
 const NOOP_EVENTS: StreamEvents = Object.freeze({ data() {}, end() {}, drain() {}, close() {} });
 
 export class Http2Stream {
@@ -245,7 +245,7 @@ export class Http2Stream {
   }
 
   /** Ends the stream in both directions with RST_STREAM. */
-  reset(code: ErrorCode): void {
+  reset(code: Http2ErrorCode): void {
     if (this.closed) return;
     this.#sender.writeUint32Frame(FrameType.RST_STREAM, this.id, code);
     this.#close({ by: 'local', code }, true);
@@ -345,7 +345,7 @@ export class Http2Stream {
     const connectionFull = sender.queuedBytes >= limits.connectionQueueBytesMax || sender.exceedsShare;
     if (this.#queuedBytes >= limits.streamQueueBytesMax || connectionFull) {
       // INTERNAL_ERROR, so that gRPC clients treat it as a transport failure and retry.
-      this.reset(ErrorCode.INTERNAL_ERROR);
+      this.reset(Http2ErrorCode.INTERNAL_ERROR);
       return true;
     }
     if (this.#queuedBytes === 0) this.#recordCheckpoint(this.#owner.coarseNowMs);
@@ -388,7 +388,7 @@ export class Http2Stream {
   /** Ends our side. If the client is still sending the request, RST_STREAM tells it to stop (RFC 9113 section 8.1). */
   #finish(): void {
     this.#ended = true;
-    if (!this.requestEnded) this.#sender.writeUint32Frame(FrameType.RST_STREAM, this.id, ErrorCode.NO_ERROR);
+    if (!this.requestEnded) this.#sender.writeUint32Frame(FrameType.RST_STREAM, this.id, Http2ErrorCode.NO_ERROR);
     this.#close(COMPLETE, !this.requestEnded);
   }
 

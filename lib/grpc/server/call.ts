@@ -15,7 +15,7 @@ import { chooseDecompressor } from './decompress.ts';
 import { encodeTrailers, encodeTrailersOnly } from './status.ts';
 
 /** Message bytes across all calls, including prefixes. */
-export interface Traffic {
+export interface MessageByteCounts {
   received: number;
   sent: number;
 }
@@ -26,11 +26,11 @@ export interface CallEnvironment {
   readonly memory: AssemblyMemory;
   readonly deadlines: DeadlineWheel;
   readonly queue: RequestQueue | undefined;
-  readonly traffic: Traffic;
+  readonly traffic: MessageByteCounts;
   readonly onBug: (error: unknown) => void;
 }
 
-export abstract class Call extends DeadlineEntry implements StreamEvents, CallContext, MessageSink {
+export abstract class ServerCall extends DeadlineEntry implements StreamEvents, CallContext, MessageSink {
   protected readonly environment: CallEnvironment;
   protected readonly stream: Http2Stream;
   /** The status has been sent, or can no longer be sent. */

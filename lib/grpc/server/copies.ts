@@ -7,21 +7,21 @@ import { MessageTemplate } from '../../../core/wire/stencil.ts';
 import type { FanOutResponse } from '../call/fan-out-response.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 
-const stencil: unique symbol = Symbol('stencil');
+const template: unique symbol = Symbol('template');
 
 interface CachingResponse {
-  [stencil]?: MessageTemplate<object>;
+  [template]?: MessageTemplate<object>;
 }
 
 /**
- * Returns the response's cached stencil for length-prefixed messages. All copies of a response must vary the same
+ * Returns the response's cached template for length-prefixed messages. All copies of a response must vary the same
  * field.
  */
-export function getOrCreateStencil(
+export function getOrCreateTemplate(
   type: MessageType<object>,
   { response, field }: FanOutResponse,
 ): MessageTemplate<object> {
   const caching = response as CachingResponse;
-  caching[stencil] ??= new MessageTemplate(type, response, field as never, PREFIX_BYTES, writePrefix);
-  return caching[stencil];
+  caching[template] ??= new MessageTemplate(type, response, field as never, PREFIX_BYTES, writePrefix);
+  return caching[template];
 }

@@ -11,7 +11,7 @@ import type { Method } from '../call/service.ts';
 import { AssemblyMemory } from '../framing/message-reader.ts';
 import type { RequestHeaders } from '../http2/header-list.ts';
 import type { Http2Stream } from '../http2/stream.ts';
-import type { Call, CallEnvironment, Traffic } from './call.ts';
+import type { CallEnvironment, MessageByteCounts, ServerCall } from './call.ts';
 import { DeadlineWheel, parseTimeout } from './deadlines.ts';
 import { encodeTrailersOnly } from './status.ts';
 import { StreamCall } from './stream-call.ts';
@@ -38,7 +38,7 @@ export interface GrpcHandler {
   /** Serves one stream. Pass it as `Http2Options.onStream`. */
   (stream: Http2Stream): void;
   /** Totals since startup. */
-  readonly traffic: Readonly<Traffic>;
+  readonly traffic: Readonly<MessageByteCounts>;
   /**
    * Ends all current and future streaming calls with `error`. Used at shutdown, because they never end on their own.
    */
@@ -83,7 +83,7 @@ export function createGrpcHandler(methods: readonly Method[], options: GrpcOptio
       stream.sendHeaders(encodeTrailersOnly(shutdownError.status, shutdownError.message), true);
       return;
     }
-    const call: Call =
+    const call: ServerCall =
       method.kind === 'unary'
         ? new UnaryCall(environment, stream, method)
         : new StreamCall(environment, stream, method, streaming);

@@ -11,9 +11,9 @@ import { RequestGate } from '../call/request-gate.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../call/service.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream } from '../http2/stream.ts';
-import { Call, type CallEnvironment } from './call.ts';
+import { type CallEnvironment, ServerCall } from './call.ts';
 import { missingRequestError, multipleRequestsError } from './cardinality.ts';
-import { getOrCreateStencil } from './copies.ts';
+import { getOrCreateTemplate } from './copies.ts';
 import { decodeRequest } from './decode.ts';
 import { PausedRequestBuffer } from './held-bytes.ts';
 import { RESPONSE_HEADERS } from './status.ts';
@@ -40,7 +40,7 @@ class CallResponder implements Responder<object> {
   }
 }
 
-export class StreamCall extends Call {
+export class StreamCall extends ServerCall {
   readonly onlyEncodes = true;
   readonly #method: StreamMethod;
   readonly #activeCalls: Set<StreamCall>;
@@ -190,12 +190,12 @@ export class StreamCall extends Call {
   }
 
   #sendFanOut(copies: FanOutResponse): boolean {
-    const stencil = getOrCreateStencil(this.#method.response, copies);
-    const bytes = stencil.measure(copies.values);
+    const template = getOrCreateTemplate(this.#method.response, copies);
+    const bytes = template.measure(copies.values);
     this.environment.traffic.sent += bytes;
     const reserved = this.stream.reserveBody(bytes);
     const target = reserved ?? allocateBytes(bytes);
-    stencil.write(copies.values, target);
+    template.write(copies.values, target);
     return reserved !== undefined || this.#applyBackpressure(this.stream.sendData(target));
   }
 

@@ -6,7 +6,7 @@ import { type ChunkedReply, isChunkedReply } from '../call/chunked-reply.ts';
 import type { UnaryMethod } from '../call/service.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { Http2Stream } from '../http2/stream.ts';
-import { Call, type CallEnvironment } from './call.ts';
+import { type CallEnvironment, ServerCall } from './call.ts';
 import { missingRequestError, multipleRequestsError } from './cardinality.ts';
 import { decodeRequest } from './decode.ts';
 import { OK_TRAILERS, RESPONSE_HEADERS } from './status.ts';
@@ -14,7 +14,7 @@ import { OK_TRAILERS, RESPONSE_HEADERS } from './status.ts';
 /** grpc-go's limit on the size of a message it sends. */
 const MESSAGE_BYTES_MAX = 2 ** 31 - 1;
 
-export class UnaryCall extends Call {
+export class UnaryCall extends ServerCall {
   readonly #method: UnaryMethod;
   /** The request, once it has arrived. */
   #bytes: Uint8Array | undefined;

@@ -1,5 +1,5 @@
 /** Collects the API of an entry point: its exports, and the types that their signatures use. */
-import { listPublicMembers, type Member } from './members.ts';
+import { type ApiMember, listPublicMembers } from './members.ts';
 import type { Declaration, DeclarationNode, Module, Project } from './modules.ts';
 import { printCallable, printNode } from './signatures.ts';
 
@@ -8,7 +8,7 @@ export interface ApiItem {
   /** How an application can import the item. */
   readonly exported: 'value' | 'type' | 'no';
   readonly signatures: readonly string[];
-  readonly members: readonly Member[];
+  readonly members: readonly ApiMember[];
   /** The declarations that the signatures and members mention. */
   readonly uses: readonly Declaration[];
 }

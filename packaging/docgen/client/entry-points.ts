@@ -1,7 +1,7 @@
 /** The package's entry points, and the order in which their pages present the API. */
 import { WIRE_DIRECTORY } from './api.ts';
 
-export interface Topic {
+export interface ReferenceTopic {
   readonly title: string;
   /** Path prefixes, in order of presentation. The longest matching prefix decides a declaration's topic. */
   readonly sources: readonly string[];
@@ -13,7 +13,7 @@ export interface EntryPoint {
   readonly page: string;
   readonly title: string;
   readonly summary: string;
-  readonly topics: readonly Topic[];
+  readonly topics: readonly ReferenceTopic[];
 }
 
 export const ENTRY_POINTS: readonly EntryPoint[] = [

@@ -3,7 +3,7 @@ import type { ESTree } from 'vite';
 import type { Declaration, Project } from './modules.ts';
 import { printCallable, printNode } from './signatures.ts';
 
-export interface Member {
+export interface ApiMember {
   readonly kind: 'constructor' | 'method' | 'property';
   readonly name: string;
   /** The whole signature of a constructor or method, or the type of a property. */
@@ -22,19 +22,19 @@ const PROTOCOLS = new Map([
 ]);
 
 /** Omits members whose doc comment has the `@internal` tag. */
-export function listPublicMembers(project: Project, owner: Declaration): Member[] {
+export function listPublicMembers(project: Project, owner: Declaration): ApiMember[] {
   return listMembers(project, owner).filter(({ description }) => !description.includes('@internal'));
 }
 
 /** A member without a doc comment takes that of the member that it overrides or implements. */
-export function listMembers(project: Project, owner: Declaration): Member[] {
+export function listMembers(project: Project, owner: Declaration): ApiMember[] {
   const members = owner.nodes.flatMap((node) => expand(project, owner, node));
   const implemented = owner.nodes
     .flatMap((node) => ('implements' in node ? (node.implements ?? []) : []))
     .flatMap(({ expression }) => expandReference(project, owner, expression));
   const documented = [...members, ...implemented].filter(({ description }) => description !== '');
   // Overloads have the same owner, and overridden members do not.
-  const isVisible = (member: Member): boolean =>
+  const isVisible = (member: ApiMember): boolean =>
     members.find(({ name }) => name === member.name)!.owner === member.owner;
   return members.filter(isVisible).map((member) => ({
     ...member,
@@ -42,8 +42,9 @@ export function listMembers(project: Project, owner: Declaration): Member[] {
   }));
 }
 
-function expand(project: Project, owner: Declaration, node: ESTree.Node): Member[] {
-  const expandAll = (nodes: readonly ESTree.Node[]): Member[] => nodes.flatMap((item) => expand(project, owner, item));
+function expand(project: Project, owner: Declaration, node: ESTree.Node): ApiMember[] {
+  const expandAll = (nodes: readonly ESTree.Node[]): ApiMember[] =>
+    nodes.flatMap((item) => expand(project, owner, item));
   switch (node.type) {
     case 'ClassDeclaration':
       return [
@@ -79,7 +80,7 @@ function expandReference(
   owner: Declaration,
   reference: ESTree.Span,
   typeArguments: readonly ESTree.TSType[] = [],
-): Member[] {
+): ApiMember[] {
   const name = printNode(owner.module, reference);
   const declaration = project.resolve(owner.module, name);
   if (declaration !== undefined) {
@@ -88,7 +89,7 @@ function expandReference(
   }
   const [target, keys] = typeArguments;
   const members = target === undefined ? [] : expand(project, owner, target);
-  const isListed = (member: Member): boolean => printNode(owner.module, keys).includes(`'${member.name}'`);
+  const isListed = (member: ApiMember): boolean => printNode(owner.module, keys).includes(`'${member.name}'`);
   if (name === 'Partial') return members.map((member) => ({ ...member, optional: true }));
   if (name === 'Pick') return members.filter(isListed);
   if (name === 'Omit') return members.filter((member) => !isListed(member));
@@ -96,7 +97,7 @@ function expandReference(
 }
 
 /** Substitutes `typeArguments` for the type parameters of `base`. */
-function listInherited(project: Project, base: Declaration, typeArguments: readonly string[]): Member[] {
+function listInherited(project: Project, base: Declaration, typeArguments: readonly string[]): ApiMember[] {
   const parameters = base.nodes.flatMap((node) => ('typeParameters' in node && node.typeParameters?.params) || []);
   const substitute = (word: string): string =>
     typeArguments[parameters.findIndex(({ name }) => name.name === word)] ?? word;
@@ -111,7 +112,7 @@ type MemberNode =
   | ESTree.TSMethodSignature
   | ESTree.TSPropertySignature;
 
-function readMember(owner: Declaration, node: MemberNode): Member[] {
+function readMember(owner: Declaration, node: MemberNode): ApiMember[] {
   const { module } = owner;
   const key = printNode(module, node.key);
   const name = node.computed ? `[${key}]` : key.replaceAll("'", '');
@@ -121,7 +122,7 @@ function readMember(owner: Declaration, node: MemberNode): Member[] {
   return [{ name, description, owner, optional: node.optional === true, ...readSignature(owner, name, node) }];
 }
 
-function readSignature(owner: Declaration, name: string, node: MemberNode): Pick<Member, 'kind' | 'signature'> {
+function readSignature(owner: Declaration, name: string, node: MemberNode): Pick<ApiMember, 'kind' | 'signature'> {
   const { module } = owner;
   if (!('kind' in node)) {
     const type = node.typeAnnotation?.typeAnnotation ?? ('value' in node ? node.value : undefined);

@@ -2,8 +2,8 @@
 import { formatCode, formatCodeBlock, formatPage, formatTable } from '../common/markdown.ts';
 import type { GeneratedFile } from '../common/section.ts';
 import type { ApiItem } from './api.ts';
-import type { EntryPoint, Topic } from './entry-points.ts';
-import type { Member } from './members.ts';
+import type { EntryPoint, ReferenceTopic } from './entry-points.ts';
+import type { ApiMember } from './members.ts';
 import type { Declaration } from './modules.ts';
 
 type Headings = ReadonlyMap<Declaration, string>;
@@ -37,7 +37,7 @@ const isPrimary = ({ exported, declaration }: ApiItem): boolean =>
   exported === 'value' || declaration.nodes.some(({ type }) => type === 'ClassDeclaration');
 const hasHeading = ({ signatures }: ApiItem): boolean => signatures.length > 0;
 
-function groupByTopic(topics: readonly Topic[], items: readonly ApiItem[]): TopicItems[] {
+function groupByTopic(topics: readonly ReferenceTopic[], items: readonly ApiItem[]): TopicItems[] {
   const prefixes = topics.flatMap(({ sources }) => sources).sort((a, b) => b.length - a.length);
   const findSource = ({ declaration: { module, name } }: ApiItem): string => {
     const source = prefixes.find((prefix) => module.path.startsWith(prefix));
@@ -103,15 +103,15 @@ function formatItem({ declaration, exported, signatures, members, uses }: ApiIte
   ];
 }
 
-function formatName({ name, optional }: Member): string {
+function formatName({ name, optional }: ApiMember): string {
   return formatCode(optional ? `${name}?` : name);
 }
 
-function formatProperty(member: Member): string[] {
+function formatProperty(member: ApiMember): string[] {
   return [formatName(member), formatCode(member.signature), member.description.replaceAll('\n- ', '<br>- ')];
 }
 
-function formatMethod({ signature, description }: Member): string {
+function formatMethod({ signature, description }: ApiMember): string {
   return `- ${formatCode(signature)}\\\n${description.replace(/^(?=.)/gm, '  ')}`;
 }
 

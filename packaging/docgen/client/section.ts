@@ -1,11 +1,11 @@
 /** The API reference of the package's entry points, from their doc comments. */
-import type { Entry, Section } from '../common/section.ts';
+import type { ReferenceEntry, ReferenceSection } from '../common/section.ts';
 import { type ApiItem, collectApi } from './api.ts';
 import { ENTRY_POINTS } from './entry-points.ts';
 import { Project } from './modules.ts';
 import { formatApiPage } from './page.ts';
 
-export async function generateClient(): Promise<Section> {
+export async function generateClient(): Promise<ReferenceSection> {
   const project = new Project();
   const apis = ENTRY_POINTS.map((entryPoint) => ({ entryPoint, items: collectApi(project, entryPoint.source) }));
   return {
@@ -14,7 +14,7 @@ export async function generateClient(): Promise<Section> {
   };
 }
 
-function listEntries(scope: string, { declaration, exported, members }: ApiItem): Entry[] {
+function listEntries(scope: string, { declaration, exported, members }: ApiItem): ReferenceEntry[] {
   return [
     {
       kind: exported === 'no' ? 'type' : 'export',

@@ -1,4 +1,4 @@
-import type { Entry, Section } from '../common/section.ts';
+import type { ReferenceEntry, ReferenceSection } from '../common/section.ts';
 import { readAgentPage, readExecPage } from './agent.ts';
 import { type CommandDoc, listFlags } from './command.ts';
 import { splitDefault } from './help-text.ts';
@@ -7,7 +7,7 @@ import { readRendererPage } from './renderer.ts';
 import { readRosterPage } from './roster.ts';
 import { readRosterctlPage } from './rosterctl.ts';
 
-export async function generateCommands(): Promise<Section> {
+export async function generateCommands(): Promise<ReferenceSection> {
   const pages = [readRosterPage(), readAgentPage(), readRendererPage(), readExecPage(), await readRosterctlPage()];
   return {
     files: pages.map(formatCommandPage),
@@ -15,7 +15,7 @@ export async function generateCommands(): Promise<Section> {
   };
 }
 
-function listEntries(command: CommandDoc): Entry[] {
+function listEntries(command: CommandDoc): ReferenceEntry[] {
   const flags = listFlags(command).map(({ name, description }) => {
     return { kind: 'flag', scope: command.name, name, description: splitDefault(description).text };
   });

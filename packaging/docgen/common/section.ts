@@ -7,7 +7,7 @@ export interface GeneratedFile {
 }
 
 /** One documented item. A test requires each description to say more than the name. */
-export interface Entry {
+export interface ReferenceEntry {
   /** For example, `flag` or `metric`. */
   readonly kind: string;
   /** Where the item is defined, such as the command that has the flag. */
@@ -16,7 +16,7 @@ export interface Entry {
   readonly description: string;
 }
 
-export interface Section {
+export interface ReferenceSection {
   readonly files: readonly GeneratedFile[];
-  readonly entries: readonly Entry[];
+  readonly entries: readonly ReferenceEntry[];
 }

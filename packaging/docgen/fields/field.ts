@@ -1,11 +1,11 @@
 /** Describes the fields of a file format, for both its reference page and its JSON Schema. */
 import type { z } from 'zod';
 import { formatCode, formatTable } from '../common/markdown.ts';
-import type { Entry } from '../common/section.ts';
+import type { ReferenceEntry } from '../common/section.ts';
 
 export type JsonSchema = Readonly<Record<string, unknown>>;
 
-export interface Field {
+interface Field {
   /** The type as the page names it. The JSON Schema takes its type from the parser. */
   readonly type: string;
   /** The value that omitting the field is equivalent to. */
@@ -18,7 +18,7 @@ export interface Field {
 }
 
 /** The compiler rejects a table that misses one of the parser's fields, or has a field that the parser lacks. */
-export type Fields<Shape> = { readonly [Name in keyof Shape]-?: Field };
+export type FieldDescriptions<Shape> = { readonly [Name in keyof Shape]-?: Field };
 
 /** One level of a file, such as a service or a check. */
 export interface FieldTable {
@@ -56,6 +56,6 @@ export function formatFields(table: FieldTable, names = Object.keys(table.fields
   return formatTable(['Field', 'Type', 'Default', 'Description'], rows);
 }
 
-export function listFieldEntries({ scope, fields }: FieldTable): Entry[] {
+export function listFieldEntries({ scope, fields }: FieldTable): ReferenceEntry[] {
   return Object.entries(fields).map(([name, { description }]) => ({ kind: 'field', scope, name, description }));
 }

@@ -1,22 +1,22 @@
 import { LABEL_PREFIX } from '../../../registrator/definitions/labels/settings.ts';
 import { formatCode, formatPage, formatTable } from '../common/markdown.ts';
-import type { Entry, GeneratedFile } from '../common/section.ts';
+import type { GeneratedFile, ReferenceEntry } from '../common/section.ts';
 import {
   ADDRESS_MODE_INSTANCES,
   ANNOTATIONS,
   ATTRIBUTE_SETTINGS,
   CHECK_SETTINGS,
   DEPENDENCY_SETTINGS,
+  type LabelTable,
   REGISTRATION_SETTINGS,
   ROUTE_SETTINGS,
-  type Settings,
 } from './label-settings.ts';
 
 const toVariable = (key: string): string => `SERVICE_${key.toUpperCase()}`;
 const toRouteVariable = (key: string): string => `ROSTER_${key.toUpperCase()}`;
 const toLabel = (key: string): string => LABEL_PREFIX + key.replace(/^check_/, 'check.').replaceAll('_', '-');
 
-function formatSettings(settings: Settings, columns: Readonly<Record<string, (key: string) => string>>): string {
+function formatSettings(settings: LabelTable, columns: Readonly<Record<string, (key: string) => string>>): string {
   const rows = Object.entries(settings).map(([key, { fallback = '', description }]) => [
     ...Object.values(columns).map((spell) => formatCode(spell(key))),
     fallback,
@@ -25,12 +25,12 @@ function formatSettings(settings: Settings, columns: Readonly<Record<string, (ke
   return formatTable([...Object.keys(columns), 'Default', 'Description'], rows);
 }
 
-function formatContainerSettings(settings: Settings): string {
+function formatContainerSettings(settings: LabelTable): string {
   return formatSettings(settings, { 'Environment variable or label': toVariable, Label: toLabel });
 }
 
-export function listLabelEntries(): Entry[] {
-  const list = (kind: string, scope: string, settings: Settings): Entry[] =>
+export function listLabelEntries(): ReferenceEntry[] {
+  const list = (kind: string, scope: string, settings: LabelTable): ReferenceEntry[] =>
     Object.entries(settings).map(([key, { description }]) => ({ kind, scope, name: toLabel(key), description }));
   const labels = {
     ...REGISTRATION_SETTINGS,

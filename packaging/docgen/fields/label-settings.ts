@@ -10,20 +10,20 @@ import { READS_MAX } from '../../../model/services/reads.ts';
 import { LABEL_CHECK_DEFAULTS } from '../../../registrator/definitions/labels/checks.ts';
 import type { AddressMode } from '../../../registrator/sources/kubernetes/address-modes.ts';
 
-export interface Setting {
+interface Setting {
   /** Markdown. */
   readonly fallback?: string;
   readonly description: string;
 }
 
-export type Settings = Readonly<Record<string, Setting>>;
+export type LabelTable = Readonly<Record<string, Setting>>;
 
 const tags: Setting = {
   description: "Comma-separated tags. Escape a literal comma as `\\,`. The agent's `--tags` are appended.",
 };
 const ignore: Setting = { fallback: '`false`', description: 'Skips the port.' };
 
-export const REGISTRATION_SETTINGS: Settings = {
+export const REGISTRATION_SETTINGS: LabelTable = {
   name: {
     fallback: 'The image name',
     description: `The service name, or several comma-separated names. If the same name applies to several ports, the
@@ -48,7 +48,7 @@ export const REGISTRATION_SETTINGS: Settings = {
   },
 };
 
-export const ATTRIBUTE_SETTINGS: Settings = {
+export const ATTRIBUTE_SETTINGS: LabelTable = {
   weight: {
     fallback: '`1`',
     description: "The instance's relative share of traffic, as a non-negative integer. An invalid value counts as 1.",
@@ -68,7 +68,7 @@ export const ATTRIBUTE_SETTINGS: Settings = {
   },
 };
 
-export const DEPENDENCY_SETTINGS: Settings = {
+export const DEPENDENCY_SETTINGS: LabelTable = {
   reads: {
     description: `Up to ${READS_MAX} comma-separated keys and prefixes (ending in \`/\`) that the service depends on. The
       console shows them. The value is also kept as an attribute.`,
@@ -79,11 +79,11 @@ export const ROUTE_SYNTAX = `A route is \`HOST\`, \`HOST/PATH\` or \`/PATH\`, an
       followed by the [options](../route-rules.md#options) \`:strip\`, \`:sticky\`, \`:grpc\`, \`:https\`, \`:timeout=DURATION\` and
       \`:use=NAME\`. An instance is limited to ${INSTANCE_ROUTES_MAX} routes. An invalid route is not served, and the service is still registered.`;
 
-export const ROUTE_SETTINGS: Settings = {
+export const ROUTE_SETTINGS: LabelTable = {
   route: { description: `Comma-separated HTTP routes to the port. ${ROUTE_SYNTAX}` },
 };
 
-export const CHECK_SETTINGS: Settings = {
+export const CHECK_SETTINGS: LabelTable = {
   check_http: { description: 'Requests this path, such as `/health`. Passes if the response status is accepted.' },
   check_https: { description: 'Requests this path over TLS. Passes if the response status is accepted.' },
   check_tcp: { fallback: '`false`', description: 'Connects to the port. Passes if the connection succeeds.' },
@@ -135,7 +135,7 @@ export const CHECK_SETTINGS: Settings = {
   check_tls_skip_verify: { fallback: '`false`', description: 'Accepts any server certificate.' },
 };
 
-export const ANNOTATIONS: Settings = {
+export const ANNOTATIONS: LabelTable = {
   register: {
     fallback: '`"false"`',
     description: 'Set to `"true"` to register the Service. It must be an annotation, not a label, and takes no port.',

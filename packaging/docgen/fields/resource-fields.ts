@@ -4,11 +4,11 @@ import { SharedSchema, Template } from '../../../confd/resources/resource-fields
 import { formatDuration } from '../../../lib/flags/duration.ts';
 import { SIGNAL_SCOPES } from '../../../lib/process/signal-routing.ts';
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
-import { type Fields, type FieldTable, formatChoices } from './field.ts';
+import { type FieldDescriptions, type FieldTable, formatChoices } from './field.ts';
 
 const { shape } = Template;
 
-const reload: Fields<Omit<typeof SharedSchema.shape, 'check_cmd' | 'check_cmd_timeout'>> = {
+const reload: FieldDescriptions<Omit<typeof SharedSchema.shape, 'check_cmd' | 'check_cmd_timeout'>> = {
   reload_cmd: {
     type: 'command',
     description: `Runs after a file changes. Resources with the same command share one reload, even across resource
@@ -110,7 +110,7 @@ const reload: Fields<Omit<typeof SharedSchema.shape, 'check_cmd' | 'check_cmd_ti
 
 const checkTimeout = { type: 'duration', default: '30s', description: 'Time limit for `check_cmd`.' };
 
-const template: Fields<typeof shape> = {
+const template: FieldDescriptions<typeof shape> = {
   src: { type: 'string', description: 'The template file, relative to `templates/`.' },
   dest: {
     type: 'string',
@@ -229,7 +229,7 @@ const template: Fields<typeof shape> = {
   ...reload,
 };
 
-const shared: Fields<typeof SharedSchema.shape> = {
+const shared: FieldDescriptions<typeof SharedSchema.shape> = {
   check_cmd: {
     type: 'command',
     description: `Runs once all files are in place, so it cannot use \`{{src}}\` or \`{{dest}}\`. If it fails, the

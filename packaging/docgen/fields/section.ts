@@ -1,5 +1,5 @@
 /** The reference for service files, resource files, container labels and Kubernetes annotations. */
-import type { Section } from '../common/section.ts';
+import type { ReferenceSection } from '../common/section.ts';
 import { listFieldEntries } from './field.ts';
 import { formatLabelPage, listLabelEntries } from './label-page.ts';
 import { SHARED_TABLE, TEMPLATE_TABLE } from './resource-fields.ts';
@@ -9,7 +9,7 @@ import { ADDRESS_TABLE, CHECK_TABLE, SERVICE_TABLE } from './service-fields.ts';
 import { formatServicePage } from './service-page.ts';
 import { formatServiceSchema } from './service-schema.ts';
 
-export async function generateFields(): Promise<Section> {
+export async function generateFields(): Promise<ReferenceSection> {
   const tables = [SERVICE_TABLE, CHECK_TABLE, ADDRESS_TABLE, TEMPLATE_TABLE, SHARED_TABLE];
   return {
     files: [

@@ -7,10 +7,10 @@ import { NAME_CHARS_MAX } from '../../../model/services/name-rules.ts';
 import { OVERRIDE_WEIGHT_MAX } from '../../../model/services/override.ts';
 import { READ_KEY_MAX, READS_MAX } from '../../../model/services/reads.ts';
 import { FIELD_ALIASES, FIELD_SHAPES } from '../../../registrator/definitions/native/definition.ts';
-import { type Fields, type FieldTable, formatChoices } from './field.ts';
+import { type FieldDescriptions, type FieldTable, formatChoices } from './field.ts';
 import { ROUTE_SYNTAX } from './label-settings.ts';
 
-const service: Fields<typeof FIELD_SHAPES.service> = {
+const service: FieldDescriptions<typeof FIELD_SHAPES.service> = {
   name: {
     type: 'string',
     description: `The service name that clients look up. Names and IDs are limited to ${NAME_CHARS_MAX} characters and
@@ -76,7 +76,7 @@ const service: Fields<typeof FIELD_SHAPES.service> = {
   },
 };
 
-const check: Fields<typeof FIELD_SHAPES.check> = {
+const check: FieldDescriptions<typeof FIELD_SHAPES.check> = {
   http: {
     type: 'string',
     description: `Requests a path on the registered address, such as \`"/health"\`, or a full HTTP or HTTPS URL. Passes
@@ -173,7 +173,7 @@ const check: Fields<typeof FIELD_SHAPES.check> = {
   name: { type: 'string', description: 'Accepted for compatibility with Consul, and ignored.' },
 };
 
-const address: Fields<typeof FIELD_SHAPES.address> = {
+const address: FieldDescriptions<typeof FIELD_SHAPES.address> = {
   address: { type: 'string', description: 'An IP address or hostname.' },
   port: { type: 'integer', fallback: "The service's port", description: 'The port at this address, from 1 to 65535.' },
 };

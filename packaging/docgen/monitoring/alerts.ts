@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
 import { formatCode, formatCodeBlock, formatPage, formatTable } from '../common/markdown.ts';
-import type { Section } from '../common/section.ts';
+import type { ReferenceSection } from '../common/section.ts';
 
 interface AlertRule {
   readonly alert: string;
@@ -26,7 +26,7 @@ const ANNOTATIONS: Readonly<Record<string, AlertRule['annotations']>> = {
   },
 };
 
-export function generateAlerts(): Section {
+export function generateAlerts(): ReferenceSection {
   const [document] = parseYaml(readFileSync(RULES_FILE, 'utf8'));
   const { groups } = document!.data as { groups: { rules: AlertRule[] }[] };
   const rules = groups

@@ -1,6 +1,6 @@
 import { type ErrorCode, GrpcStatus, rosterError } from '../../../core/errors.ts';
 import { formatCode, formatPage, formatTable } from '../common/markdown.ts';
-import type { Section } from '../common/section.ts';
+import type { ReferenceSection } from '../common/section.ts';
 import { AUTH_REMEDIES, CLUSTER_REMEDIES, HTTP_CODES, KEY_REMEDIES, REMEDIES, TOKEN_REMEDIES } from './remedies.ts';
 
 const SUMMARY = `Every error code, with its message, status and remedy. Errors use etcd's messages and gRPC statuses. The
@@ -28,7 +28,7 @@ const HTTP_STATUSES = [
 
 const STATUS_NAMES = new Map(Object.entries(GrpcStatus).map(([name, status]) => [status, name]));
 
-export function generateErrors(): Section {
+export function generateErrors(): ReferenceSection {
   const httpRows = Object.entries(HTTP_CODES).map(([code, columns]) => [formatCode(code), ...columns]);
   const page = formatPage('errors', 'Error codes', SUMMARY, [
     '## Keys, leases and watches',

@@ -1,5 +1,5 @@
 import { escapeText, formatCode, formatPage, formatTable } from '../common/markdown.ts';
-import type { Section } from '../common/section.ts';
+import type { ReferenceSection } from '../common/section.ts';
 import type { MetricDoc } from './exposition.ts';
 import { listProgramMetrics, type ProgramMetrics } from './programs.ts';
 
@@ -32,7 +32,7 @@ export const METRIC_NOTES: Readonly<Record<string, string>> = {
     'The stages are `turn` (waiting for the event loop), `log`, `commit`, `apply` and `answer`.',
 };
 
-export function generateMetrics(): Section {
+export function generateMetrics(): ReferenceSection {
   const programs = listProgramMetrics();
   const entries = programs.flatMap(({ program, metrics }) =>
     metrics.map((metric) => ({

@@ -2,13 +2,17 @@ import { DIALECTS } from '../../../confd/templates/go/dialects.ts';
 import { timeMethods } from '../../../lib/go-template/time-methods.ts';
 import { formatCode, formatCodeBlock, formatPage, formatTable } from '../common/markdown.ts';
 import type { GeneratedFile } from '../common/section.ts';
-import type { Example, FunctionGroup, Language, TemplateFunction } from './functions/function.ts';
+import type { Example, FunctionGroup, TemplateFunction, TemplateLanguage } from './functions/function.ts';
 import { FUNCTION_GROUPS } from './functions/groups.ts';
 import { INSTANCE_FIELDS } from './instance-fields.ts';
 import { formatRouteFields } from './route-fields.ts';
 import { SAMPLE_HOST, SAMPLE_INSTANCES, SAMPLE_KEYS, SAMPLE_ROUTES } from './sample.ts';
 
-const LANGUAGE_NAMES: Readonly<Record<Language, string>> = { go: 'Go', handlebars: 'Handlebars', ctmpl: '.ctmpl' };
+const LANGUAGE_NAMES: Readonly<Record<TemplateLanguage, string>> = {
+  go: 'Go',
+  handlebars: 'Handlebars',
+  ctmpl: '.ctmpl',
+};
 const LABEL_WIDTH = 'Handlebars: '.length;
 
 const SUMMARY = `Every function of Go templates and Handlebars, with its signature and an example. For the languages and
@@ -72,7 +76,7 @@ function formatExample({ templates, output }: Example): string {
   const formatLine = (label: string, text: string): string =>
     `${label}:`.padEnd(LABEL_WIDTH) + text.replaceAll('\n', `\n${' '.repeat(LABEL_WIDTH)}`);
   const lines = Object.entries(templates).map(([language, text]) =>
-    formatLine(LANGUAGE_NAMES[language as Language], text),
+    formatLine(LANGUAGE_NAMES[language as TemplateLanguage], text),
   );
   return formatCodeBlock('text', [...lines, formatLine('Output', output)].join('\n'));
 }
@@ -81,7 +85,7 @@ function formatFunction([name, { parameters, returns, description, example, ctmp
   string,
   TemplateFunction,
 ]): string[] {
-  const [language, other] = Object.keys(example.templates) as [Language, Language?];
+  const [language, other] = Object.keys(example.templates) as [TemplateLanguage, TemplateLanguage?];
   const restriction = other === undefined ? ` (${LANGUAGE_NAMES[language]} only)` : '';
   const blocks = [
     `### ${name}`,

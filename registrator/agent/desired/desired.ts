@@ -9,7 +9,7 @@ import type { Override } from '../../../model/services/override.ts';
 import type { FlapDamper } from '../../health/flap-damper.ts';
 import { HostState } from '../../health/host-state.ts';
 import type { WithdrawalGuard } from '../../health/withdrawal-guard.ts';
-import { fullName, type Service, type ServiceSet } from '../../service/service.ts';
+import { type AgentService, fullName, type ServiceSet } from '../../service/service.ts';
 import { ChangeCursor, TrackedMap } from '../../service/tracked-map.ts';
 import { OverrideIndex } from './override-index.ts';
 
@@ -17,14 +17,15 @@ import { OverrideIndex } from './override-index.ts';
 export const MAINTENANCE_ENTRIES_MAX = 10_000;
 
 /** A Consul service stays in maintenance mode when it is re-registered with a different name or port. */
-const toMaintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));
+const toMaintenanceKey = (service: AgentService): string =>
+  service.consul ? `/${service.consul.id}` : fullName(service);
 
 export class DesiredState implements ServiceSet {
   readonly #log: Logger;
   readonly #onChange: () => void;
   readonly #guard: WithdrawalGuard | undefined;
   readonly #damper: FlapDamper | undefined;
-  readonly #groups = new Map<string, readonly Service[]>();
+  readonly #groups = new Map<string, readonly AgentService[]>();
   readonly #incompleteGroups = new Set<string>();
   /** Maintenance reasons, keyed by service. */
   #maintenanceReasons = new Map<string, string>();
@@ -33,15 +34,15 @@ export class DesiredState implements ServiceSet {
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
   /** The merged services, before the damper and the guard are applied. */
-  readonly #mergedServices = new TrackedMap<Service>();
+  readonly #mergedServices = new TrackedMap<AgentService>();
   /** The groups that have changed since the last merge, with their services at that time. */
-  readonly #changedGroups = new Map<string, readonly Service[]>();
+  readonly #changedGroups = new Map<string, readonly AgentService[]>();
   #needsFullMerge = false;
   /** The damped services in reported order. Cached until a group or a damped service changes. */
-  #orderedServices: ReadonlyMap<string, Service> | undefined;
-  readonly #orderCursor = new ChangeCursor<Service>();
+  #orderedServices: ReadonlyMap<string, AgentService> | undefined;
+  readonly #orderCursor = new ChangeCursor<AgentService>();
   /** Called just before a drain or maintenance ends for the selected services. */
-  onResume: (isResumed: (service: Service) => boolean) => void = () => {};
+  onResume: (isResumed: (service: AgentService) => boolean) => void = () => {};
 
   /** `onChange` is called after every update that can change {@link services}. */
   constructor(log: Logger, onChange: () => void, guard?: WithdrawalGuard, damper?: FlapDamper) {
@@ -56,7 +57,7 @@ export class DesiredState implements ServiceSet {
     return this.#incompleteGroups.size === 0;
   }
 
-  set(group: string, services: readonly Service[], complete = true): void {
+  set(group: string, services: readonly AgentService[], complete = true): void {
     const previous = this.#groups.get(group) ?? [];
     if (complete !== this.#incompleteGroups.has(group) && areServicesEqual(previous, services)) return;
     if (complete) this.#incompleteGroups.delete(group);
@@ -129,7 +130,7 @@ export class DesiredState implements ServiceSet {
   /**
    * Returns the services, keyed by `<name>/<id>`. If two groups define the same service, the group added first wins.
    */
-  services(): ReadonlyMap<string, Service> {
+  services(): ReadonlyMap<string, AgentService> {
     const damped = this.#listDampedServices();
     if (this.#orderCursor.advance(damped)?.size !== 0) this.#orderedServices = undefined;
     this.#orderedServices ??= this.#sortAsReported(damped);
@@ -137,7 +138,7 @@ export class DesiredState implements ServiceSet {
     return this.#guard?.apply(this.#orderedServices) ?? this.#orderedServices;
   }
 
-  liveServices(): ReadonlyMap<string, Service> {
+  liveServices(): ReadonlyMap<string, AgentService> {
     // The guard's decisions depend on the order.
     return this.#guard === undefined ? this.#listDampedServices() : this.services();
   }
@@ -147,15 +148,15 @@ export class DesiredState implements ServiceSet {
     this.#onChange();
   }
 
-  #listDampedServices(): ReadonlyMap<string, Service> {
+  #listDampedServices(): ReadonlyMap<string, AgentService> {
     if (this.#needsFullMerge || !this.#mergeChangedGroups()) this.#mergedServices.replaceAll(this.#merge());
     this.#needsFullMerge = false;
     this.#changedGroups.clear();
     return this.#damper?.apply(this.#mergedServices) ?? this.#mergedServices;
   }
 
-  #sortAsReported(services: ReadonlyMap<string, Service>): Map<string, Service> {
-    const sorted = new Map<string, Service>();
+  #sortAsReported(services: ReadonlyMap<string, AgentService>): Map<string, AgentService> {
+    const sorted = new Map<string, AgentService>();
     for (const group of this.#groups.values())
       for (const name of group.map(fullName)) sorted.set(name, services.get(name)!);
     return sorted;
@@ -177,12 +178,12 @@ export class DesiredState implements ServiceSet {
     return true;
   }
 
-  *#listReportedServices(): Iterable<Service> {
+  *#listReportedServices(): Iterable<AgentService> {
     for (const group of this.#groups.values()) yield* group;
   }
 
-  #merge(): Map<string, Service> {
-    const merged = new Map<string, Service>();
+  #merge(): Map<string, AgentService> {
+    const merged = new Map<string, AgentService>();
     const conflicts = new Set<string>();
     for (const service of this.#listReportedServices()) {
       const name = fullName(service);
@@ -201,7 +202,7 @@ export class DesiredState implements ServiceSet {
     return merged;
   }
 
-  #applyOverrides(service: Service): Service {
+  #applyOverrides(service: AgentService): AgentService {
     if (this.#draining) return { ...service, state: 'draining' };
     const { state, weight } = this.#overrides.find(service);
     const reason = this.#maintenanceReasons.get(toMaintenanceKey(service));
@@ -217,7 +218,7 @@ export class DesiredState implements ServiceSet {
  * Compares by identity before comparing contents, because a group can have thousands of services and every check result
  * reports them all.
  */
-function areServicesEqual(previous: readonly Service[], current: readonly Service[]): boolean {
+function areServicesEqual(previous: readonly AgentService[], current: readonly AgentService[]): boolean {
   return (
     previous.length === current.length &&
     current.every((service, at) => service === previous[at] || JSON.stringify(service) === JSON.stringify(previous[at]))

@@ -2,7 +2,7 @@
 import { groupBy } from '../../../model/grouping.ts';
 import { isFormerId, stripPort } from '../../../model/services/former-id.ts';
 import type { Override } from '../../../model/services/override.ts';
-import type { Service } from '../../service/service.ts';
+import type { AgentService } from '../../service/service.ts';
 
 export class OverrideIndex {
   readonly #overrides: ReadonlyMap<string, Override>;
@@ -25,7 +25,7 @@ export class OverrideIndex {
   }
 
   /** The current ID takes precedence. */
-  find(service: Service): Override {
+  find(service: AgentService): Override {
     if (this.#overrides.size === 0) return {};
     const { name, id, consul } = service;
     const current = this.#overrides.get(`${name}/${id}`) ?? {};

@@ -6,10 +6,10 @@ import { type ListenAddress, parseListenAddress, type TcpAddress } from '../../.
 import { DEFAULT_DATACENTER } from '../../../model/fleet/catalog-node.ts';
 import { isDatacenterName, validateNodeMeta } from '../../../model/fleet/node-details.ts';
 import { type ApiSources, createApiSources } from '../../sources/api/sources.ts';
-import type { TlsFlags } from './server-tls.ts';
+import type { ListenerTlsFlags } from './server-tls.ts';
 import { parseDomainName, parseKeyPrefix, parseListenFlag } from './values.ts';
 
-export interface ApiFlags extends TlsFlags {
+export interface ApiFlags extends ListenerTlsFlags {
   api?: ListenAddress[];
   apiCommands?: boolean;
   apiRequireToken?: boolean;

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import type { Logger } from '../../../lib/log/log.ts';
-import type { AgentOptions } from '../../agent/agent.ts';
+import type { AgentOptions } from '../../agent/agent-options.ts';
 import { AGENT_DEFAULTS } from '../../agent/agent-options.ts';
 import { ADDRESS_MODES, type AddressMode } from '../../sources/kubernetes/address-modes.ts';
 import type { KubernetesCluster } from '../kubernetes/cluster.ts';

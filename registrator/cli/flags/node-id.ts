@@ -8,7 +8,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { replaceFileSync } from '../../../lib/files/replace-file.ts';
-import { type Machine, readMachineId } from '../../../lib/host/machine-id.ts';
+import { type MachineIdentity, readMachineId } from '../../../lib/host/machine-id.ts';
 import { type Logger, silentLogger, toErrorMessage } from '../../../lib/log/log.ts';
 import { HANDOVER_FILE } from '../../agent/state/lease-handover.ts';
 import { compareOrigin, saveOrigin } from '../../agent/state/origin.ts';
@@ -29,7 +29,7 @@ export function resolveNodeId(
   {
     machineId = readMachineId(),
     log = silentLogger,
-  }: { machineId?: Machine['machineId']; log?: Logger | undefined } = {},
+  }: { machineId?: MachineIdentity['machineId']; log?: Logger | undefined } = {},
 ): string {
   if (stateDir === undefined) return explicitId ?? host;
   const path = join(stateDir, NODE_ID_FILE);

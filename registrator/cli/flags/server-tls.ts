@@ -4,7 +4,7 @@ import { UsageError } from '../../../core/util/usage-error.ts';
 import { readTls, type TlsFiles } from '../../../lib/http/certificate.ts';
 import { toErrorMessage } from '../../../lib/log/log.ts';
 
-export interface TlsFlags {
+export interface ListenerTlsFlags {
   apiCertFile?: string;
   apiKeyFile?: string;
   apiTrustedCaFile?: string;
@@ -17,7 +17,7 @@ export interface TlsFlags {
  * Returns a server's TLS files, or undefined if TLS is not configured.
  * @throws UsageError if the files are unusable
  */
-export function resolveServerTls(server: 'api' | 'xds', flags: TlsFlags): TlsFiles | undefined {
+export function resolveServerTls(server: 'api' | 'xds', flags: ListenerTlsFlags): TlsFiles | undefined {
   const cert = flags[`${server}CertFile`];
   const key = flags[`${server}KeyFile`];
   const clientCa = flags[`${server}TrustedCaFile`];

@@ -7,7 +7,7 @@ import { createIntegerRangeParser, toFlagParser, toRepeatableParser } from '../.
 import type { Logger } from '../../../lib/log/log.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
 import { type AddressRule, parseAddressRules } from '../../address/rules.ts';
-import type { AgentOptions } from '../../agent/agent.ts';
+import type { AgentOptions } from '../../agent/agent-options.ts';
 import { splitList } from '../../definitions/labels/settings.ts';
 import type { Layout } from '../../layouts/layout.ts';
 import { createDefaultLayouts, LAYOUT_NAMES, parseLayout } from '../../layouts/layouts.ts';

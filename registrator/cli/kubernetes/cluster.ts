@@ -5,12 +5,12 @@ import { type ExplainSources, explainService } from '../../explain/kubernetes.ts
 import { Replica, type ReplicaDeps } from '../../replication/replica.ts';
 import type { KubernetesStatus } from '../../replication/status.ts';
 import { ApiClient } from '../../sources/kubernetes/api/client.ts';
-import { Credentials } from '../../sources/kubernetes/api/credentials.ts';
+import { KubeCredentials } from '../../sources/kubernetes/api/credentials.ts';
 import type { AccessOptions } from '../../sources/kubernetes/api/kubeconfig.ts';
 import type { InstanceOptions } from '../../sources/kubernetes/instances.ts';
 import { KubernetesSource } from '../../sources/kubernetes/source.ts';
 
-export type ClusterOptions = AccessOptions & InstanceOptions & Pick<ReplicaDeps, 'ttlSeconds' | 'callTimeoutMs'>;
+type ClusterOptions = AccessOptions & InstanceOptions & Pick<ReplicaDeps, 'ttlSeconds' | 'callTimeoutMs'>;
 
 export class KubernetesCluster implements KubernetesStatus {
   readonly source: KubernetesSource;
@@ -23,7 +23,7 @@ export class KubernetesCluster implements KubernetesStatus {
   constructor(options: ClusterOptions, log: Logger) {
     this.#options = options;
     this.#log = log;
-    this.#api = new ApiClient(new Credentials(options));
+    this.#api = new ApiClient(new KubeCredentials(options));
     this.source = new KubernetesSource(this.#api, options, log);
     this.source.isLeader = () => this.isLeader;
   }

@@ -13,7 +13,8 @@ import { UsageError } from '../../../core/util/usage-error.ts';
 import type { ListenAddress, TcpAddress } from '../../../lib/http/address.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { DEFAULT_DATACENTER } from '../../../model/fleet/catalog-node.ts';
-import type { AgentOptions, RunningAgent } from '../../agent/agent.ts';
+import type { RunningAgent } from '../../agent/agent.ts';
+import type { AgentOptions } from '../../agent/agent-options.ts';
 import { findOwnAddress } from '../../agent/agent-options.ts';
 import type { OverrideWatch } from '../../agent/overrides.ts';
 import { Catalog, type CatalogStore } from '../../catalog/catalog.ts';
@@ -41,9 +42,9 @@ import { serveXds } from '../../serve/xds/server.ts';
 import { XdsUsage } from '../../serve/xds/usage.ts';
 import type { ApiSources } from '../../sources/api/sources.ts';
 import { CATALOG_FILE } from '../../sources/api/state-directory.ts';
-import { resolveServerTls, type TlsFlags } from '../flags/server-tls.ts';
+import { type ListenerTlsFlags, resolveServerTls } from '../flags/server-tls.ts';
 
-export interface ServerFlags extends TlsFlags {
+export interface ServerFlags extends ListenerTlsFlags {
   listen?: TcpAddress;
   api?: ListenAddress[];
   apiRequireToken?: boolean;

@@ -9,10 +9,10 @@ import { RequestError } from '../../request-error.ts';
 import { NO_PORT } from '../native/definition.ts';
 import {
   parseServiceFields,
-  type Registration,
   type RegistrationContext,
   type RegistrationParser,
   type RegistrationRequest,
+  type ServiceRegistration,
 } from '../native/registration.ts';
 import { toRegisteredCheck } from './check.ts';
 import { type ConsulService, listUnsupportedFields, parseConsulService, ROUTE_META_KEY } from './schema.ts';
@@ -53,7 +53,7 @@ export function toRegistration(
   { definition, file }: SourcedDefinition,
   context: RegistrationContext,
   canKeep: boolean,
-): Registration {
+): ServiceRegistration {
   const { id: alias, name, weights } = definition;
   const serviceAddress = {
     address: (definition.address ?? '').replace(/^\[(.*)\]$/, '$1'),

@@ -14,7 +14,7 @@ import {
 import { parseStatuses, type StatusRanges } from '../../../health-checks/statuses.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { SettingError } from './naming.ts';
-import { isTruthy, type Settings } from './settings.ts';
+import { isTruthy, type LabelSettings } from './settings.ts';
 
 /** Consul's defaults. */
 export const LABEL_CHECK_DEFAULTS = { interval: 10_000, timeout: 5_000, fall: 1 } as const;
@@ -28,7 +28,7 @@ export type ScriptProbe = (script: string, variables: Readonly<Record<string, st
  * @throws SettingError if a setting is invalid
  */
 export function buildChecksFromSettings(
-  settings: Settings,
+  settings: LabelSettings,
   target: CheckTarget,
   context: CheckContext,
   script: ScriptProbe,
@@ -67,7 +67,7 @@ export function buildChecksFromSettings(
   return checks;
 }
 
-function readDuration(settings: Settings, key: string, minMs: number): number | undefined {
+function readDuration(settings: LabelSettings, key: string, minMs: number): number | undefined {
   const setting = settings.get(`check_${key}`);
   if (setting === undefined || setting.value === '') return undefined;
   const ms = parseDuration(setting.value, 'ms');
@@ -78,7 +78,7 @@ function readDuration(settings: Settings, key: string, minMs: number): number | 
   );
 }
 
-function readStatusRanges(settings: Settings): StatusRanges | undefined {
+function readStatusRanges(settings: LabelSettings): StatusRanges | undefined {
   const setting = settings.get('check_accept_status');
   if (setting === undefined || setting.value === '') return undefined;
   const ranges = parseStatuses(setting.value);
@@ -88,7 +88,7 @@ function readStatusRanges(settings: Settings): StatusRanges | undefined {
   );
 }
 
-function readCount(settings: Settings, key: string): number | undefined {
+function readCount(settings: LabelSettings, key: string): number | undefined {
   const setting = settings.get(`check_${key}`);
   if (setting === undefined || setting.value === '') return undefined;
   if (/^[1-9]\d?$/.test(setting.value)) return Number(setting.value);

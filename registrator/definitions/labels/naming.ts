@@ -5,7 +5,7 @@ import { GoTemplateError } from '../../../lib/go-template/errors.ts';
 import { boundRouteList } from '../../../model/routes/declaration.ts';
 import { formatDefaultId, type Protocol } from '../../../model/services/instance.ts';
 import { findNameError, trimAndUnquote } from '../../../model/services/name-rules.ts';
-import { isTruthy, type Settings, splitList } from './settings.ts';
+import { isTruthy, type LabelSettings, splitList } from './settings.ts';
 
 /** Thrown for an invalid setting. Only the affected port is skipped. */
 export class SettingError extends Error {
@@ -43,7 +43,7 @@ export interface ServiceNaming {
 export const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
 
 /** Returns the reason that the settings exclude a port, or undefined if they do not. */
-export function findSkipReason(settings: Settings, explicit: boolean): string | undefined {
+export function findSkipReason(settings: LabelSettings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
   if (isTruthy(ignore?.value)) return `${ignore!.source} is set`;
   if (explicit && !settings.get('name')?.value) return 'it does not set SERVICE_NAME, which --explicit requires';
@@ -52,7 +52,7 @@ export function findSkipReason(settings: Settings, explicit: boolean): string | 
 
 /** @throws SettingError if a setting is invalid */
 export function resolveServiceNaming(
-  settings: Settings,
+  settings: LabelSettings,
   port: number,
   protocol: Protocol,
   context: NamingContext,
@@ -80,12 +80,12 @@ export function resolveServiceNaming(
 }
 
 /** Whether the setting comes from `roster.route`, as opposed to `SERVICE_ROUTE` or another label. */
-function isRouteLabel(settings: Settings, key: string): boolean {
+function isRouteLabel(settings: LabelSettings, key: string): boolean {
   return key === 'route' && settings.get(key)?.isOwnLabel === true;
 }
 
 /** `roster.route` is also an attribute, but neither its size nor a broken template may prevent registration. */
-function readRouteAttribute(settings: Settings, text: (key: string) => string): string {
+function readRouteAttribute(settings: LabelSettings, text: (key: string) => string): string {
   try {
     return boundRouteList(text('route'));
   } catch (error) {
@@ -94,7 +94,7 @@ function readRouteAttribute(settings: Settings, text: (key: string) => string): 
   }
 }
 
-function describeSource(settings: Settings, key: string): string {
+function describeSource(settings: LabelSettings, key: string): string {
   return settings.get(key)?.source ?? `the default ${key}`;
 }
 

@@ -6,7 +6,7 @@ import { parseBoolean } from '../../../lib/flags/boolean.ts';
 import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
 import { trimAndUnquote } from '../../../model/services/name-rules.ts';
 
-export interface Setting {
+export interface LabelSetting {
   readonly value: string;
   /** The environment variable or label that defined the setting, for use in messages. */
   readonly source: string;
@@ -17,7 +17,7 @@ export interface Setting {
 }
 
 /** Settings keyed by lowercase name, without the prefix or port (`name`, `tags`, `check_http`). */
-export type Settings = ReadonlyMap<string, Setting>;
+export type LabelSettings = ReadonlyMap<string, LabelSetting>;
 
 interface ParsedName {
   readonly key: string;
@@ -27,7 +27,7 @@ interface ParsedName {
 }
 
 /** A setting together with the ports that it names. */
-export type ScopedSetting = Setting & ParsedName;
+export type ScopedSetting = LabelSetting & ParsedName;
 
 const ROUTE_VARIABLE_PREFIX = 'ROSTER_';
 const ENV_PREFIX_PATTERN = /^service_/i;
@@ -45,7 +45,7 @@ export function readPortSettings(
   port: number,
   protocol: Protocol,
   labelKind: 'label' | 'annotation' = 'label',
-): Settings {
+): LabelSettings {
   return selectSettings(listSettings(env, labels, labelKind, parseName), port, protocol);
 }
 
@@ -90,7 +90,7 @@ function listSettings(
 }
 
 /** Returns the most specific setting of each key for one port. */
-export function selectSettings(all: readonly ScopedSetting[], port: number, protocol: Protocol): Settings {
+export function selectSettings(all: readonly ScopedSetting[], port: number, protocol: Protocol): LabelSettings {
   const settings = new Map<string, ScopedSetting>();
   for (const setting of all) {
     if (!appliesToPort(setting, port, protocol)) continue;

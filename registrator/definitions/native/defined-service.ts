@@ -1,6 +1,6 @@
 import { declareRoutes } from '../../../model/routes/declaration.ts';
 import { formatDefaultId } from '../../../model/services/instance.ts';
-import type { Service } from '../../service/service.ts';
+import type { AgentService } from '../../service/service.ts';
 import type { SourceContext } from '../source-context.ts';
 import { DefinitionError, type ServiceDefinition } from './definition.ts';
 
@@ -13,7 +13,7 @@ export function buildService(
   path: string,
   origin: string,
   { hostname, tags: common, ownAddress }: Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>,
-): Service {
+): AgentService {
   const { name, port, protocol = 'tcp', attrs = {}, tags = [], ip = ownAddress(), addresses, reads } = definition;
   if (ip === undefined) {
     throw new DefinitionError(`${path}.ip: this host has no externally reachable address; set this field or --ip`);

@@ -6,7 +6,7 @@ import { parseDuration } from '../../../lib/flags/duration.ts';
 import { isObject } from '../../../model/json.ts';
 import type { CheckStatus } from '../../../model/services/check-result.ts';
 import { RequestError } from '../../request-error.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 import type { SourceContext } from '../source-context.ts';
 import { buildService } from './defined-service.ts';
 import { DefinitionError, parseServiceDefinition } from './definition.ts';
@@ -21,7 +21,7 @@ export interface RegisteredCheck {
   readonly notes?: string | undefined;
   readonly definition: CheckDefinition;
   /** The address to check, if different from the service's address. */
-  readonly place?: Pick<Service, 'ip' | 'port'> | undefined;
+  readonly place?: Pick<AgentService, 'ip' | 'port'> | undefined;
   /** The status before the first result. By default, derived from `initial`. */
   readonly status?: CheckStatus | undefined;
   /** Deregister the service once this check has been critical for this long. */
@@ -33,8 +33,8 @@ export interface RegisteredCheck {
   readonly isFromFile?: boolean;
 }
 
-export interface Registration {
-  readonly service: Service;
+export interface ServiceRegistration {
+  readonly service: AgentService;
   readonly checks: readonly RegisteredCheck[];
   /** Re-register the service when the agent restarts. */
   readonly keep: boolean;
@@ -49,7 +49,7 @@ export interface RegistrationRequest {
 }
 
 /** Parses a request body. Throws a {@link RequestError} if it is invalid. */
-export type RegistrationParser = (body: unknown, context: RegistrationContext, canKeep: boolean) => Registration;
+export type RegistrationParser = (body: unknown, context: RegistrationContext, canKeep: boolean) => ServiceRegistration;
 
 /** Defaults for fields that a registration omits. */
 export type RegistrationContext = Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>;
@@ -90,7 +90,7 @@ export function parseServiceFields(
   fields: unknown,
   origin: string,
   context: RegistrationContext,
-): { service: Service; checks: RegisteredCheck[] } {
+): { service: AgentService; checks: RegisteredCheck[] } {
   try {
     const definition = parseServiceDefinition(fields, 'service');
     const service = buildService(definition, 'service', origin, context);

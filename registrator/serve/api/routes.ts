@@ -6,9 +6,9 @@
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { STORE_WAIT_MS, waitForStore } from '../../agent/store-wait.ts';
-import type { Registration } from '../../definitions/native/registration.ts';
+import type { ServiceRegistration } from '../../definitions/native/registration.ts';
 import { RequestError } from '../../request-error.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 import { REGISTRATIONS_MAX, type RegisteredService, type Registrations } from '../../sources/api/registrations.ts';
 import { readJson } from '../http/body.ts';
 
@@ -80,7 +80,7 @@ export function assertNotDenied(agent: RunningAgent, name: string): void {
 export function createConflictCheck(
   agent: RunningAgent,
   registrations: Registrations,
-): (registration: Registration) => void {
+): (registration: ServiceRegistration) => void {
   return ({ service }) => {
     const name = fullName(service);
     const registered = registrations.get(name)?.service;
@@ -103,9 +103,9 @@ export async function deregister(service: string, agent: RunningAgent, registrat
   await registrations.deregister(service);
 }
 
-const isFromFile = ({ origin }: Service): boolean => origin.startsWith('file:');
+const isFromFile = ({ origin }: AgentService): boolean => origin.startsWith('file:');
 
-function notRemovableError(service: Service): RequestError {
+function notRemovableError(service: AgentService): RequestError {
   return new RequestError(
     409,
     `${fullName(service)} is defined by ${service.origin} and cannot be removed through the API`,

@@ -6,10 +6,10 @@ import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { parseConsulCheck } from '../../definitions/consul/schema.ts';
 import type { Layout } from '../../layouts/layout.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 import type { ApiSources } from '../../sources/api/sources.ts';
 import { readJson } from '../http/body.ts';
-import { type Access, prefixAccess } from './access/caller.ts';
+import { type KeyAccess, prefixAccess } from './access/caller.ts';
 import type { CallerCache } from './access/callers.ts';
 import { listLayoutAccesses, listServiceAccesses } from './access/service-keys.ts';
 import { LocalServices } from './agent/local-services.ts';
@@ -35,7 +35,7 @@ export interface GuardDeps {
   readonly catalogRoot: string | undefined;
 }
 
-type AccessResolver = (context: Context) => Promise<readonly Access[]> | readonly Access[];
+type AccessResolver = (context: Context) => Promise<readonly KeyAccess[]> | readonly KeyAccess[];
 type Rule = readonly [methods: string[], paths: string[], needs: AccessResolver, maxAgeMs?: number];
 
 /** Returns middleware to mount before the routes. */
@@ -129,14 +129,14 @@ function buildApiRules({ agent, sources, layouts }: GuardDeps): Rule[] {
   if (sources === undefined) return [];
   const { registrations, hostChecks } = sources;
   const services = new LocalServices(agent, sources);
-  const reads = (found: readonly Service[]) => listServiceAccesses(found, layouts, false);
-  const writes = (...found: (Service | undefined)[]) =>
+  const reads = (found: readonly AgentService[]) => listServiceAccesses(found, layouts, false);
+  const writes = (...found: (AgentService | undefined)[]) =>
     listServiceAccesses(
       found.filter((service) => service !== undefined),
       layouts,
       true,
     );
-  const byId = ({ req }: Context): Service => services.find(req.param('id')!).service;
+  const byId = ({ req }: Context): AgentService => services.find(req.param('id')!).service;
   // Host checks and node maintenance affect every service on the host.
   const wholeHost = () => listLayoutAccesses(layouts, true);
   const byCheck: AccessResolver = ({ req }) => {

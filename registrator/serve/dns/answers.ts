@@ -1,6 +1,6 @@
 /** Builds the answer for the healthy endpoints of a service. */
 import { rankForClient, shuffleByWeight } from './order.ts';
-import { type Endpoint, encodeRecord } from './records.ts';
+import { type EncodedInstance, encodeRecord } from './records.ts';
 
 /** Encoded records. */
 export interface Records {
@@ -18,9 +18,9 @@ export type ZoneResolver = (hostname: string, type?: string) => Buffer[] | undef
  * A CNAME cannot coexist with other records, so, as in Consul, it is used only if no endpoint has an IP address. The
  * target's address is appended because stub resolvers do not follow CNAMEs themselves.
  */
-export function answerService(all: readonly Endpoint[], type: string, resolve: ZoneResolver): Records {
+export function answerService(all: readonly EncodedInstance[], type: string, resolve: ZoneResolver): Records {
   const endpoints = type === 'A' || type === 'AAAA' ? preferWeighted(all, type) : all;
-  const findGlue = ({ target, isHostname, address }: Endpoint, onlyType?: string): Buffer[] =>
+  const findGlue = ({ target, isHostname, address }: EncodedInstance, onlyType?: string): Buffer[] =>
     (isHostname ? resolve(target, onlyType) : undefined) ??
     (address && (!onlyType || onlyType === address.type) ? [address.glue] : []);
   const shuffled = shuffleByWeight(endpoints);
@@ -40,7 +40,7 @@ export function answerService(all: readonly Endpoint[], type: string, resolve: Z
  * all of them would spread traffic evenly. Each IP family is considered separately because a client may support only
  * one.
  */
-function preferWeighted(endpoints: readonly Endpoint[], type: string): readonly Endpoint[] {
+function preferWeighted(endpoints: readonly EncodedInstance[], type: string): readonly EncodedInstance[] {
   const weighted = endpoints.filter(({ hasZeroWeight }) => !hasZeroWeight);
   const addressed = weighted.filter(({ isHostname }) => !isHostname);
   const hasAnswer =
@@ -48,7 +48,7 @@ function preferWeighted(endpoints: readonly Endpoint[], type: string): readonly 
   return hasAnswer ? weighted : endpoints;
 }
 
-function listRecords(endpoints: readonly Endpoint[], type: string): Buffer[] {
+function listRecords(endpoints: readonly EncodedInstance[], type: string): Buffer[] {
   if (type === 'TXT') return endpoints.map(({ txt }) => txt);
   if (type === 'SRV') return endpoints.map(({ srv }) => srv).filter((srv) => srv !== undefined);
   return dedupeByTarget(endpoints).flatMap(({ isHostname, address }) =>
@@ -56,6 +56,6 @@ function listRecords(endpoints: readonly Endpoint[], type: string): Buffer[] {
   );
 }
 
-function dedupeByTarget(endpoints: readonly Endpoint[]): Endpoint[] {
+function dedupeByTarget(endpoints: readonly EncodedInstance[]): EncodedInstance[] {
   return [...new Map(endpoints.map((endpoint) => [endpoint.target, endpoint])).values()];
 }

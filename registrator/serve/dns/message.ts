@@ -1,7 +1,7 @@
 /** Parses DNS queries and encodes responses that fit the client's size limit. */
 import { decode, type OptAnswer, type Packet, type Question } from 'dns-packet';
 import { PUBLIC_BYTES_MAX } from './udp-size.ts';
-import type { Rcode, Reply } from './zone.ts';
+import type { DnsReply, Rcode } from './zone.ts';
 
 /** Size limit for clients that do not advertise one (RFC 1035). */
 const UDP_BYTES_DEFAULT = 512;
@@ -30,7 +30,7 @@ const RCODES: Readonly<Record<Rcode | 'FORMERR' | 'NOTIMP', number>> = {
 /** The upper bits of BADVERS (16), which are in the OPT record. */
 const BADVERS_UPPER = 1;
 
-export interface Query {
+export interface DnsQuery {
   /** The header and question as received. Responses echo them, preserving the case of the name. */
   readonly head: Buffer;
   readonly question: Question;
@@ -43,7 +43,7 @@ export interface Query {
 /**
  * Returns the parsed query, an error response if the query is rejected, or undefined if the packet should be dropped.
  */
-export function parseQuery(bytes: Buffer): Query | Buffer | undefined {
+export function parseQuery(bytes: Buffer): DnsQuery | Buffer | undefined {
   // Never reply to a response, or two servers could loop forever.
   if (bytes.length < HEADER_BYTES || (bytes[2]! & RESPONSE_FLAG) !== 0) return undefined;
   if ((bytes[2]! & OPCODE_MASK) !== 0) return encodeErrorResponse(bytes, 'NOTIMP');
@@ -63,7 +63,7 @@ export function parseQuery(bytes: Buffer): Query | Buffer | undefined {
 }
 
 /** Omits records that do not fit. If any answers are omitted, sets the TC flag so that the client retries over TCP. */
-export function encodeReply(query: Query, reply: Reply, bytesMax: number, client: string): Buffer {
+export function encodeReply(query: DnsQuery, reply: DnsReply, bytesMax: number, client: string): Buffer {
   const { rcode, answers, authorities = [], additionals = [] } = reply;
   const flags = rcode === 'REFUSED' ? 0 : AUTHORITATIVE_FLAG;
   const room = bytesMax - query.head.length - (query.edns ? OPT_BYTES : 0);
@@ -83,7 +83,7 @@ const sumBytes = (records: readonly Buffer[]): number => records.reduce((sum, { 
 /**
  * A client that does not retry treats missing records as removed instances, so it must get the same subset every time.
  */
-function truncate({ answers, rankFor }: Reply, bytesMax: number, client: string): Buffer[] {
+function truncate({ answers, rankFor }: DnsReply, bytesMax: number, client: string): Buffer[] {
   const kept = new Set<string>();
   let room = bytesMax;
   for (const record of rankFor?.(client) ?? answers) {
@@ -95,12 +95,12 @@ function truncate({ answers, rankFor }: Reply, bytesMax: number, client: string)
 }
 
 /** Encodes an empty, truncated response that makes the client retry over TCP. It is no larger than the query. */
-export function encodeTruncatedReply(query: Query): Buffer {
+export function encodeTruncatedReply(query: DnsQuery): Buffer {
   return encodeResponse(query, TRUNCATED_FLAG, 0, [[], [], []]);
 }
 
 function encodeResponse(
-  { head, edns }: Pick<Query, 'head' | 'edns'>,
+  { head, edns }: Pick<DnsQuery, 'head' | 'edns'>,
   flags: number,
   rcode: number,
   [answers, authorities, additionals]: readonly [readonly Buffer[], readonly Buffer[], readonly Buffer[]],

@@ -1,6 +1,6 @@
 /** DNS query counters, exported as metrics. */
 
-export type Transport = 'udp' | 'tcp';
+export type DnsTransport = 'udp' | 'tcp';
 /** The response code, `LIMITED` if the client was rate-limited, or `INVALID` if the query could not be parsed. */
 export type QueryOutcome = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL' | 'LIMITED' | 'INVALID';
 
@@ -8,7 +8,7 @@ export type QueryOutcome = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL' | 'LI
 const COUNTED_QUERY_TYPES: ReadonlySet<string> = new Set(['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'SOA', 'NS', 'ANY']);
 
 export interface QueryCount {
-  readonly transport: Transport;
+  readonly transport: DnsTransport;
   readonly type: string;
   readonly outcome: QueryOutcome;
   count: number;
@@ -18,7 +18,7 @@ export class QueryCounts {
   readonly #counts = new Map<string, QueryCount>();
 
   /** `queryType` is undefined if the query could not be parsed. */
-  add(transport: Transport, queryType: string | undefined, outcome: QueryOutcome): void {
+  add(transport: DnsTransport, queryType: string | undefined, outcome: QueryOutcome): void {
     const type = queryType !== undefined && COUNTED_QUERY_TYPES.has(queryType) ? queryType : 'other';
     const key = `${transport} ${type} ${outcome}`;
     const found = this.#counts.get(key);

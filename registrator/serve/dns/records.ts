@@ -50,7 +50,7 @@ export function encodeNodeMeta(meta: Readonly<Record<string, string>>): Buffer[]
 }
 
 /** An instance with its encoded records. */
-export interface Endpoint {
+export interface EncodedInstance {
   /** The SRV target: the registered host name, or a name for the IP address. */
   readonly target: string;
   readonly isHostname: boolean;
@@ -68,13 +68,13 @@ export interface Endpoint {
 
 export class RecordCache {
   readonly #domain: string;
-  readonly #endpoints = new WeakMap<Instance, Endpoint>();
+  readonly #endpoints = new WeakMap<Instance, EncodedInstance>();
 
   constructor(domain: string) {
     this.#domain = domain;
   }
 
-  get(instance: Instance): Endpoint {
+  get(instance: Instance): EncodedInstance {
     let endpoint = this.#endpoints.get(instance);
     if (endpoint === undefined) {
       endpoint = this.#encode(instance);
@@ -83,7 +83,7 @@ export class RecordCache {
     return endpoint;
   }
 
-  #encode(instance: Instance): Endpoint {
+  #encode(instance: Instance): EncodedInstance {
     const { id, ip, port, consul } = instance;
     const target = consul?.hostname ?? `${addressToHex(ip)}.addr.${this.#domain}`;
     // Metadata has no effect on Consul's DNS.

@@ -3,8 +3,8 @@ import { createServer, type Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { startListening } from '../../../lib/net/listen.ts';
 import { isLoopback } from '../../address/host.ts';
-import { encodeReply, encodeTruncatedReply, parseQuery, type Query, TCP_BYTES_MAX } from './message.ts';
-import { QueryCounts, type Transport } from './query-counts.ts';
+import { type DnsQuery, encodeReply, encodeTruncatedReply, parseQuery, TCP_BYTES_MAX } from './message.ts';
+import { type DnsTransport, QueryCounts } from './query-counts.ts';
 import { RateLimiter } from './rate-limit.ts';
 import { computeUdpLimit } from './udp-size.ts';
 import { listenUdp, type UdpSockets } from './udp-sockets.ts';
@@ -67,14 +67,14 @@ export async function serveDns(
 }
 
 /** Calls `respond` once the zone is ready to answer. The catalog bounds the number of waiting queries. */
-function whenZoneReady(query: Query | Buffer, zone: Zone, respond: () => void): void {
+function whenZoneReady(query: DnsQuery | Buffer, zone: Zone, respond: () => void): void {
   const pending = Buffer.isBuffer(query) ? undefined : zone.prepare(query.question.name);
   if (pending === undefined) respond();
   else void pending.then(respond);
 }
 
 function answerDatagram(
-  query: Query | Buffer,
+  query: DnsQuery | Buffer,
   zone: Zone,
   client: string,
   limit: RateLimiter,
@@ -92,9 +92,9 @@ function answerDatagram(
 
 /** `query` is either a parsed query or the error response for a rejected query. */
 function answerQuery(
-  query: Query | Buffer,
+  query: DnsQuery | Buffer,
   zone: Zone,
-  transport: Transport,
+  transport: DnsTransport,
   client: string,
   counts: QueryCounts,
 ): Buffer {

@@ -16,7 +16,7 @@ import { chooseServiceLabel, isParentName, selectInstances } from './selection.t
 
 export type Rcode = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL';
 
-export interface Reply extends Records {
+export interface DnsReply extends Records {
   readonly rcode: Rcode;
   readonly authorities?: readonly Buffer[];
 }
@@ -34,8 +34,8 @@ export interface ZoneOptions {
   readonly ownAddress: () => string | undefined;
 }
 
-const REFUSED: Reply = { rcode: 'REFUSED', answers: [] };
-const SERVFAIL: Reply = { rcode: 'SERVFAIL', answers: [] };
+const REFUSED: DnsReply = { rcode: 'REFUSED', answers: [] };
+const SERVFAIL: DnsReply = { rcode: 'SERVFAIL', answers: [] };
 const NO_RECORDS = { answers: [] };
 const emptyLookup: Lookup = () => NO_RECORDS;
 /** Minimal answer to ANY queries (RFC 8482), which can be abused for amplification. */
@@ -67,7 +67,7 @@ export class Zone {
   }
 
   /** Responds with REFUSED to names outside the domain, except for reverse lookups of service and node addresses. */
-  answer({ name, type, class: kind = 'IN' }: Pick<Question, 'name' | 'class'> & { type: string }): Reply {
+  answer({ name, type, class: kind = 'IN' }: Pick<Question, 'name' | 'class'> & { type: string }): DnsReply {
     if (kind !== 'IN' || type === 'AXFR' || type === 'IXFR') return REFUSED;
     const parsed = this.#parse(name);
     if (parsed === undefined) return this.#answerReverse(name.toLowerCase(), type);
@@ -158,7 +158,7 @@ export class Zone {
   }
 
   /** Unknown addresses get REFUSED because they belong to another zone. */
-  #answerReverse(name: string, type: string): Reply {
+  #answerReverse(name: string, type: string): DnsReply {
     const hex = reverseNameToHex(name);
     if (hex === undefined) return REFUSED;
     if (this.#catalog.revision === 0 && !this.#catalog.isPartial) return SERVFAIL;

@@ -10,13 +10,13 @@ import { HostnameResolver } from '../../address/hostnames.ts';
 import {
   CHECKS_MAX,
   type RegisteredCheck,
-  type Registration,
   type RegistrationParser,
   type RegistrationRequest,
+  type ServiceRegistration,
 } from '../../definitions/native/registration.ts';
 import type { SourceContext } from '../../definitions/source-context.ts';
 import { RequestError } from '../../request-error.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import type { SavedFile, StateDirectory } from './state-directory.ts';
@@ -27,7 +27,7 @@ export const REGISTRATIONS_MAX = 5_000;
 
 /** The caller's view of a registered service and its checks. */
 export interface RegisteredService {
-  readonly service: Service;
+  readonly service: AgentService;
   readonly checks: readonly TrackedCheck[];
   /** The request that registered the service. */
   readonly request: RegistrationRequest;
@@ -155,7 +155,7 @@ export class Registrations implements Source {
   }
 
   /** Parses a request without registering it. @throws Refusal */
-  parse(form: string, body: unknown): Registration {
+  parse(form: string, body: unknown): ServiceRegistration {
     const { parsers, state } = this.#options;
     return parsers[form]!(body, this.#context!, state !== undefined);
   }
@@ -164,14 +164,18 @@ export class Registrations implements Source {
    * Registers a service, or replaces the registration with the same name and ID. Rejects with a {@link RequestError}.
    * `validate` can throw to reject the service before anything changes.
    */
-  register(form: string, body: unknown, validate?: (registration: Registration) => void): Promise<RegisteredService> {
+  register(
+    form: string,
+    body: unknown,
+    validate?: (registration: ServiceRegistration) => void,
+  ): Promise<RegisteredService> {
     return this.update(() => ({ form, body }), validate);
   }
 
   /** Like {@link register}, for a request that depends on the current registration. No other change can interleave. */
   async update(
     change: () => RegistrationRequest,
-    validate?: (registration: Registration) => void,
+    validate?: (registration: ServiceRegistration) => void,
   ): Promise<RegisteredService> {
     const registered = await this.#enqueue(async () => {
       const request = change();
@@ -213,7 +217,7 @@ export class Registrations implements Source {
   }
 
   /** Replaces entries with a new entry whose checks inherit their results. */
-  #supersede(replaced: readonly Entry[], entry: Entry, registration: Registration): void {
+  #supersede(replaced: readonly Entry[], entry: Entry, registration: ServiceRegistration): void {
     for (const [at, check] of entry.checks.entries()) {
       const previous = this.findCheck(check.id);
       if (previous === check) check.registered = registration.checks[at]!;
@@ -230,7 +234,7 @@ export class Registrations implements Source {
   }
 
   /** Returns the entries with the same store ID or Consul ID. Throws if the registration conflicts with another one. */
-  #findReplaced({ service, checks }: Registration): Entry[] {
+  #findReplaced({ service, checks }: ServiceRegistration): Entry[] {
     const holder = this.#entries.get(fullName(service));
     const [alias, holderAlias] = [service.consul?.id, holder?.service.consul?.id];
     if (alias !== undefined && holderAlias !== undefined && alias !== holderAlias) {
@@ -252,13 +256,17 @@ export class Registrations implements Source {
     return replaced;
   }
 
-  #createEntry({ service, checks, keep }: Registration, request: RegistrationRequest, isRestored: boolean): Entry {
+  #createEntry(
+    { service, checks, keep }: ServiceRegistration,
+    request: RegistrationRequest,
+    isRestored: boolean,
+  ): Entry {
     if (checks.length > CHECKS_MAX) throw new RequestError(400, `a service is limited to ${CHECKS_MAX} checks`);
     const tracked = checks.map((check) => this.#track(service, check, isRestored));
     return { service: { ...service, checks: tracked.map(({ check }) => check) }, checks: tracked, keep, request };
   }
 
-  #track(service: Service, registered: RegisteredCheck, isRestored: boolean): TrackedCheck {
+  #track(service: AgentService, registered: RegisteredCheck, isRestored: boolean): TrackedCheck {
     if (registered.definition.command !== undefined && !registered.isFromFile && !this.#options.allowCommands) {
       throw new RequestError(
         403,

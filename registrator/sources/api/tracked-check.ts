@@ -8,13 +8,13 @@ import { findLocalError } from '../../../lib/net/local-errors.ts';
 import type { CheckResult, CheckStatus } from '../../../model/services/check-result.ts';
 import type { RegisteredCheck } from '../../definitions/native/registration.ts';
 import { sanitizeText } from '../../service/sanitize-text.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 
 /** A TTL probe only reads memory, so a short interval costs little. */
 const TTL_INTERVAL_MS = 100;
 
 export interface TrackedCheckOptions {
-  readonly service: Service;
+  readonly service: AgentService;
   readonly context: CheckContext;
   /**
    * True if the registration was restored from a previous agent process, in which case its initial status does not

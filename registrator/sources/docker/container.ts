@@ -7,7 +7,7 @@ import { Backoff, sleep } from '../../../lib/async/wait.ts';
 import { type ContainerInspect, EngineError } from '../../../lib/docker/engine.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
-import type { Service } from '../../service/service.ts';
+import type { AgentService } from '../../service/service.ts';
 import { findNetworkPeer } from './ports.ts';
 import { deriveContainerState, getContainerName } from './services.ts';
 
@@ -52,8 +52,8 @@ const [KILL, TERM, RTMIN, RTMAX] = [9, 15, 34, 64];
 export interface ContainerDeps {
   inspect: (id: string, signal: AbortSignal) => Promise<ContainerInspect | undefined>;
   /** Returns the services of a running container. */
-  services: (container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined) => Service[];
-  publish: (services: readonly Service[]) => void;
+  services: (container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined) => AgentService[];
+  publish: (services: readonly AgentService[]) => void;
   log: Logger;
   signal: AbortSignal;
   /** How long a crashed container's services stay registered. 0 removes them immediately. */
@@ -97,7 +97,7 @@ export class TrackedContainer {
   #pendingRefresh: Promise<void> | undefined;
   #dirty = false;
   #stop: { signal: number; atNano: bigint; untilMs: number } | undefined;
-  #publishedServices: readonly Service[] = [];
+  #publishedServices: readonly AgentService[] = [];
   #heldUntilMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #state: ServiceState | 'gone' = 'gone';
@@ -239,7 +239,7 @@ export class TrackedContainer {
     if (!this.#deps.signal.aborted) this.#timer = setTimeout(() => void this.refresh(), Math.max(ms, 1));
   }
 
-  #publish(services: readonly Service[]): void {
+  #publish(services: readonly AgentService[]): void {
     this.#publishedServices = services;
     this.#deps.publish(services);
   }

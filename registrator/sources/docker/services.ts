@@ -29,13 +29,13 @@ import {
 } from '../../definitions/labels/naming.ts';
 import { assignRoutes, type IgnoredRoute, type PortRoutes } from '../../definitions/labels/routes.ts';
 import {
+  type LabelSetting,
+  type LabelSettings,
   listRouteSettings,
   readPortSettings,
-  type Setting,
-  type Settings,
   splitList,
 } from '../../definitions/labels/settings.ts';
-import { parseImageName, type Service } from '../../service/service.ts';
+import { type AgentService, parseImageName } from '../../service/service.ts';
 import { ISOLATED_AGENT_MESSAGE, runsOnlyAgent } from './agent-container.ts';
 import { type ContainerFilter, findExclusionReason } from './filter.ts';
 import { type ContainerPort, listContainerPorts } from './ports.ts';
@@ -75,8 +75,8 @@ export interface ContainerInput {
 export interface PortReport {
   /** Port and protocol, such as `80/tcp`. */
   readonly port: string;
-  readonly settings: Settings;
-  readonly services: readonly Service[];
+  readonly settings: LabelSettings;
+  readonly services: readonly AgentService[];
   /** The address rule that was applied. */
   readonly rule?: string;
   /** The label or environment variable that declares the port's routes. */
@@ -99,7 +99,7 @@ export interface ContainerReport {
 }
 
 interface ReachablePort extends ContainerPort {
-  readonly settings: Settings;
+  readonly settings: LabelSettings;
   readonly places: readonly SocketAddress[];
   readonly addresses: Readonly<Record<string, string>>;
   readonly rule: string;
@@ -121,7 +121,7 @@ export function deriveContainerState(container: ContainerInspect): ServiceState 
 }
 
 /** Returns the latest HEALTHCHECK output if the container is unhealthy. */
-function readHealthFailures(container: ContainerInspect, state: ServiceState): Pick<Service, 'failures'> {
+function readHealthFailures(container: ContainerInspect, state: ServiceState): Pick<AgentService, 'failures'> {
   if (state !== 'failing') return {};
   const { End = '', Output: output = '' } = container.State.Health?.Log?.at(-1) ?? {};
   return { failures: [{ check: 'HEALTHCHECK', sinceMs: Date.parse(End) || Date.now(), output }] };
@@ -224,7 +224,7 @@ function evaluatePort(
 }
 
 /** Skips Roster agent containers. The image exposes the server's ports, which an agent does not listen on. */
-function findAgentSkipReason(container: ContainerInspect, settings: Settings): string | undefined {
+function findAgentSkipReason(container: ContainerInspect, settings: LabelSettings): string | undefined {
   if (settings.get('name')?.value || !runsOnlyAgent(container)) return undefined;
   return 'it belongs to a Roster agent and does not set SERVICE_NAME';
 }
@@ -234,19 +234,19 @@ function listensAt({ own, published, port }: PortBindings, ip: string): boolean 
   return own.some((address) => address.ip === ip) && published.every((place) => place.port === port);
 }
 
-function resolveAddressRules(settings: Settings, options: ContainerOptions): readonly AddressRule[] {
+function resolveAddressRules(settings: LabelSettings, options: ContainerOptions): readonly AddressRule[] {
   const own = settings.get('address');
   return own === undefined || own.value === '' ? options.address : parseRuleSetting(own, parseAddressRules);
 }
 
-function resolveTaggedRules(settings: Settings, { taggedAddresses }: ContainerOptions): TaggedRules {
+function resolveTaggedRules(settings: LabelSettings, { taggedAddresses }: ContainerOptions): TaggedRules {
   const own = settings.get('addresses');
   if (own === undefined || own.value === '') return taggedAddresses;
   const rules = parseRuleSetting(own, (text) => text.split(';').map(parseTaggedRules));
   return { ...taggedAddresses, ...Object.fromEntries(rules) };
 }
 
-function parseRuleSetting<T>({ value, source }: Setting, parse: (text: string) => T): T {
+function parseRuleSetting<T>({ value, source }: LabelSetting, parse: (text: string) => T): T {
   try {
     return parse(value);
   } catch (error) {
@@ -254,7 +254,7 @@ function parseRuleSetting<T>({ value, source }: Setting, parse: (text: string) =
   }
 }
 
-function buildPortReport(port: ReachablePort, make: () => Service[]): PortReport {
+function buildPortReport(port: ReachablePort, make: () => AgentService[]): PortReport {
   try {
     const { settings, rule, routing } = port;
     return { port: formatPort(port), settings, services: make(), rule, routeSource: routing?.source };
@@ -263,7 +263,7 @@ function buildPortReport(port: ReachablePort, make: () => Service[]): PortReport
   }
 }
 
-function buildErrorReport(port: ContainerPort, settings: Settings, error: unknown): PortReport {
+function buildErrorReport(port: ContainerPort, settings: LabelSettings, error: unknown): PortReport {
   if (!(error instanceof SettingError)) throw error;
   return { port: formatPort(port), settings, services: [], reason: error.message, mistake: true };
 }
@@ -276,7 +276,7 @@ function formatPort({ port, protocol }: ContainerPort): string {
  * The `reads` setting is also kept as an attribute, as in version 0.1.0. That version allowed any value, so invalid
  * keys are ignored.
  */
-function parseReads({ reads = '' }: Service['attrs']): Pick<Service, 'reads'> {
+function parseReads({ reads = '' }: AgentService['attrs']): Pick<AgentService, 'reads'> {
   const keys = splitList(reads).filter((key) => findReadKeyError(key) === undefined);
   return keys.length === 0 ? {} : { reads: keys.slice(0, READS_MAX) };
 }
@@ -287,7 +287,7 @@ function buildPortServices(
   severalPorts: boolean,
   { container, state, checks: context, script }: ContainerInput,
   options: ContainerOptions,
-): Service[] {
+): AgentService[] {
   const naming = createNamingContext(container, severalPorts, options);
   const { names, id: firstId, tags, attrs } = resolveServiceNaming(settings, port, protocol, naming);
   const extras = { ...readHealthFailures(container, state), ...parseReads(attrs), container: container.Id };

@@ -18,7 +18,7 @@ import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import { selectHostIp } from '../../address/rules.ts';
-import type { Service } from '../../service/service.ts';
+import type { AgentService } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
@@ -296,7 +296,11 @@ export class DockerSource implements Source {
     return container;
   }
 
-  #deriveServices(container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined): Service[] {
+  #deriveServices(
+    container: ContainerInspect,
+    state: ServiceState,
+    peer: ContainerInspect | undefined,
+  ): AgentService[] {
     const { checks } = this.#options;
     const script = createScriptProbe(this.#engine, container.Id);
     const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };

@@ -5,7 +5,7 @@ import { decodeText } from '../../../core/util/decode-text.ts';
 import { buildService } from '../../definitions/native/defined-service.ts';
 import { DefinitionError, type ServiceDefinition } from '../../definitions/native/definition.ts';
 import type { RegistrationContext } from '../../definitions/native/registration.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 
 export const FILE_BYTES_MAX = 1024 * 1024;
 /** Maximum number of definition files in the directory. Files beyond the limit, in name order, are ignored. */
@@ -39,7 +39,7 @@ export function resolveDefinitions(
   definitions: readonly ServiceDefinition[],
   path: string,
   context: RegistrationContext,
-): Service[] {
+): AgentService[] {
   const seen = new Set<string>();
   return definitions.map((definition, i) => {
     const service = buildService(definition, `service[${i}]`, `file:${path}`, context);

@@ -14,7 +14,7 @@ import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import { type ConsulFile, type FileProblem, parseConsulFile } from '../../definitions/consul/config-file.ts';
 import { DefinitionError } from '../../definitions/native/definition.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { FileDefinitions } from '../api/file-definitions.ts';
 import type { Source } from '../source.ts';
@@ -67,7 +67,7 @@ export interface FileSourceOptions {
 interface KnownFile {
   /** mtime, size and inode of the last version that was read, valid or not, and the host's address at that time. */
   fingerprint: string;
-  services: readonly Service[];
+  services: readonly AgentService[];
   /** The raw definition of each entry in `services`. */
   written: readonly unknown[];
   consul?: ConsulFile | undefined;
@@ -414,7 +414,7 @@ export class FileSource implements Source {
     return `file:${join(this.#options.folder, name)}`;
   }
 
-  #resolve({ services: definitions }: Definitions, path: string): Service[] {
+  #resolve({ services: definitions }: Definitions, path: string): AgentService[] {
     const { hostname, tags, ip: ownAddress } = this.#options;
     return resolveDefinitions(definitions, path, { hostname, tags, ownAddress }).map((service, at) => {
       const checks = (definitions[at]!.check ?? []).map((check) => makeCheck(check, service, this.#options.checks));

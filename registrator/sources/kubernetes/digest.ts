@@ -1,6 +1,6 @@
 /** An order-independent hash of all instances, which lets replicas check that they have the same state. */
 import { createHash } from 'node:crypto';
-import type { Service } from '../../service/service.ts';
+import type { AgentService } from '../../service/service.ts';
 
 export class InstanceDigest {
   readonly #hashes = new Map<string, bigint>();
@@ -11,7 +11,7 @@ export class InstanceDigest {
     return this.#combinedHash.toString(16);
   }
 
-  set(group: string, instances: readonly Service[]): void {
+  set(group: string, instances: readonly AgentService[]): void {
     this.#combinedHash ^= this.#hashes.get(group) ?? 0n;
     this.#hashes.delete(group);
     if (instances.length === 0) return;

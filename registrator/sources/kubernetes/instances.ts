@@ -13,12 +13,12 @@ import {
 } from '../../definitions/labels/naming.ts';
 import { assignRoutes, type PortRoutes } from '../../definitions/labels/routes.ts';
 import {
+  type LabelSettings,
   listConfiguredPorts,
   listRouteSettings,
   readPortSettings,
-  type Settings,
 } from '../../definitions/labels/settings.ts';
-import type { Service } from '../../service/service.ts';
+import type { AgentService } from '../../service/service.ts';
 import { ADDRESS_MODES, type AddressMode } from './address-modes.ts';
 import type { KubePort, KubeService } from './api/resources.ts';
 import { findTargets, type ServiceObjects } from './targets.ts';
@@ -47,8 +47,8 @@ export interface Omission {
 export interface PortOutcome {
   /** For example, `80/tcp`. */
   readonly port: string;
-  readonly settings: Settings;
-  readonly instances: readonly Service[];
+  readonly settings: LabelSettings;
+  readonly instances: readonly AgentService[];
   readonly routing?: PortRoutes | undefined;
   readonly omission?: Omission;
 }
@@ -119,9 +119,9 @@ type PortOptions = InstanceOptions & Pick<PortOutcome, 'routing'> & { readonly s
 function listInstances(
   objects: ServiceObjects,
   servicePort: KubePort,
-  settings: Settings,
+  settings: LabelSettings,
   { cluster, address, suffix, tags: extraTags, severalPorts, routing }: PortOptions,
-): Service[] | string {
+): AgentService[] | string {
   const { namespace, name: serviceName, labels } = objects.service;
   const { protocol } = servicePort;
   const mode = settings.get('address')?.value || address;

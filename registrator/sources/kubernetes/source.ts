@@ -8,17 +8,17 @@ import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { SetIndex } from '../../../core/util/set-index.ts';
 import { Backoff, sleep } from '../../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
-import { fullName, type Service } from '../../service/service.ts';
+import { type AgentService, fullName } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import type { KubernetesApi } from './api/client.ts';
 import { RETRY_MS, Reflector, type ReflectorEvents } from './api/reflector.ts';
 import {
   type KubeNode,
+  type KubeResource,
   type KubeService,
   type KubeSlice,
   NODES,
-  type Resource,
   readClusterUid,
   SERVICES,
   SLICES,
@@ -49,7 +49,7 @@ export class KubernetesSource implements Source {
   readonly #slicesByService = new SetIndex<KubeSlice>();
   /** The last annotations that were valid, used as a fallback. Kept only in memory, so a restarted replica has none. */
   readonly #lastValidAnnotations = new Map<string, KubeService['annotations']>();
-  readonly #reportedInstances = new Map<string, readonly Service[]>();
+  readonly #reportedInstances = new Map<string, readonly AgentService[]>();
   readonly #problems = new Map<string, readonly string[]>();
   /** Services with configuration errors that drop instances or routes, or reset their weight. */
   readonly #invalidServices = new Set<string>();
@@ -162,7 +162,7 @@ export class KubernetesSource implements Source {
     await Promise.all(this.#reflectors.map((reflector) => reflector.run(signal)));
   }
 
-  #createReflector<T>(resource: Resource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
+  #createReflector<T>(resource: KubeResource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
     // Deferring the flush lets a burst of events recompute each Service only once.
     const scheduleFlush = (): void => {
       this.#flushHandle ??= setImmediate(() => this.#flush());
@@ -219,7 +219,7 @@ export class KubernetesSource implements Source {
     this.#sink?.set(`kubernetes:${key}`, instances);
   }
 
-  #warnIfRenamed(service: string, before: readonly Service[], after: readonly Service[]): void {
+  #warnIfRenamed(service: string, before: readonly AgentService[], after: readonly AgentService[]): void {
     const names = new Set(after.map(({ name }) => name));
     const ids = new Set(after.map(({ id }) => id));
     const renamed = before.find(({ name, id }) => ids.has(id) && !names.has(name));
@@ -268,7 +268,7 @@ function listProblems({ omission, ports, warnings, routeProblems = [] }: Service
  * Preserves the start time of an ongoing failure. Returns the previous object if nothing changed, because later stages
  * cache by object identity.
  */
-function mergeWithPrevious(before: Service | undefined, instance: Service): Service {
+function mergeWithPrevious(before: AgentService | undefined, instance: AgentService): AgentService {
   const failures = before?.failures ?? [{ check: 'Kubernetes readiness', sinceMs: Date.now(), output: 'not ready' }];
   const after = instance.state === 'failing' ? { ...instance, failures } : instance;
   return before !== undefined && isDeepStrictEqual(before, after) ? before : after;

@@ -46,7 +46,7 @@ function listAliases({ port, protocol, targetPort }: KubePort): string[] {
   return [...(typeof targetPort === 'string' ? [targetPort] : []), `${port}/${protocol}`];
 }
 
-export interface Target extends KubeEndpoint {
+interface Target extends KubeEndpoint {
   /** The pod, node or address. Forms part of the instance ID. */
   readonly unit: string;
   readonly port: number;

@@ -4,19 +4,19 @@
  */
 import type { CallOptions } from '../../../client/kv/api.ts';
 import type { Logger } from '../../../lib/log/log.ts';
-import { buildEntries, type Entry } from '../../layouts/entries.ts';
+import { buildEntries, type LayoutEntry } from '../../layouts/entries.ts';
 import type { Layout } from '../../layouts/layout.ts';
-import type { Service } from '../../service/service.ts';
+import type { AgentService } from '../../service/service.ts';
 import { isWritable, type Registry } from '../registries/registry.ts';
 
-type Entries = ReadonlyMap<string, Entry>;
+type Entries = ReadonlyMap<string, LayoutEntry>;
 
 export class PermittedServices {
   readonly #registry: Registry;
   readonly #layouts: { readonly current: readonly Layout[] };
   readonly #log: Logger;
   /** One instance of each denied service, keyed by service name. */
-  readonly #deniedServices = new Map<string, Service>();
+  readonly #deniedServices = new Map<string, AgentService>();
   #lastCheckMs = 0;
 
   constructor(layouts: { readonly current: readonly Layout[] }, registry: Registry, log: Logger) {
@@ -49,9 +49,9 @@ export class PermittedServices {
     layouts: readonly Layout[],
     verifyUser: () => Promise<boolean>,
     options: CallOptions,
-  ): Promise<Service[]> {
+  ): Promise<AgentService[]> {
     const services = pickInstances(entries);
-    const denied: Service[] = [];
+    const denied: AgentService[] = [];
     for (const service of services.values()) {
       if (!(await isWritable(this.#registry, listKeys(service, layouts), options))) denied.push(service);
     }
@@ -78,7 +78,7 @@ export class PermittedServices {
   }
 }
 
-export function explainDenial(service: Service, layouts: readonly Layout[]): string {
+export function explainDenial(service: AgentService, layouts: readonly Layout[]): string {
   const prefixes = listKeys(service, layouts).map((key) => {
     const segments = key.split('/');
     return `${segments.slice(0, segments.lastIndexOf(service.name, -2) + 1 || -1).join('/')}/`;
@@ -87,10 +87,10 @@ export function explainDenial(service: Service, layouts: readonly Layout[]): str
 }
 
 /** Lists every key that the instance could have, including in layouts that omit unusable or portless instances. */
-export function listKeys(service: Service, layouts: readonly Layout[]): string[] {
+export function listKeys(service: AgentService, layouts: readonly Layout[]): string[] {
   return [...buildEntries([{ ...service, state: 'up', port: service.port || 1 }], layouts).keys()];
 }
 
-function pickInstances(entries: Entries): Map<string, Service> {
+function pickInstances(entries: Entries): Map<string, AgentService> {
   return new Map(Array.from(entries.values(), ({ service }) => [service.name, service]));
 }

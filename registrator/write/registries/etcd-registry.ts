@@ -7,7 +7,7 @@ import { del, get, guarded, hasLease, put, unchanged } from '../../../client/kv/
 import { RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { EventType, type KeyValue, type RequestOp } from '../../../core/wire/messages.ts';
-import type { Registry, StoredKey, WatchEnd, Write } from './registry.ts';
+import type { Registry, RegistryWrite, StoredKey, WatchEnd } from './registry.ts';
 
 export type StoreClient = Pick<EtcdClient, 'getPrefix' | 'range' | 'txn' | 'watch' | 'keepLease'> &
   Pick<Client, 'leaseTimeToLive' | 'resumeLease'>;
@@ -42,7 +42,7 @@ export class EtcdRegistry implements Registry {
     });
   }
 
-  async write(writes: readonly Write[], options: CallOptions): Promise<boolean> {
+  async write(writes: readonly RegistryWrite[], options: CallOptions): Promise<boolean> {
     const compare = writes.flatMap((write) => (write.kind === 'put' ? [hasLease(write.key, write.holder)] : []));
     return (await this.#client.txn({ compare, success: writes.map(toRequestOp), failure: [] }, options)).succeeded;
   }
@@ -84,7 +84,7 @@ function toStoredKey(kv: KeyValue): StoredKey {
   return { key: byteStringToUtf8(kv.key), value, lease: kv.lease, revision: kv.mod_revision };
 }
 
-function toRequestOp(write: Write): RequestOp {
+function toRequestOp(write: RegistryWrite): RequestOp {
   const { key } = write;
   if (write.kind === 'put') return put(key, new TextEncoder().encode(write.value), write.lease);
   const guard = write.kind === 'delete' ? hasLease(key, write.lease) : unchanged(key, write.seen.revision);

@@ -11,7 +11,7 @@ import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../
 import { onAbort } from '../../../lib/async/wait.ts';
 import { toErrorMessage } from '../../../lib/log/log.ts';
 import { RedisLease } from './redis-lease.ts';
-import type { Registry, StoredKey, Write } from './registry.ts';
+import type { Registry, RegistryWrite, StoredKey } from './registry.ts';
 
 const LEASE_PREFIX = 'roster:lease:';
 const OWNER_PREFIX = 'roster:owner:';
@@ -121,7 +121,7 @@ export class RedisRegistry implements Registry {
     });
   }
 
-  async write(writes: readonly Write[], options: CallOptions): Promise<boolean> {
+  async write(writes: readonly RegistryWrite[], options: CallOptions): Promise<boolean> {
     if (writes.length === 0) return true;
     const result = await this.#runScript(
       WRITE_SCRIPT,
@@ -213,7 +213,7 @@ function toHex(lease: bigint): string {
   return lease.toString(16);
 }
 
-function toScriptArguments(write: Write): string[] {
+function toScriptArguments(write: RegistryWrite): string[] {
   if (write.kind === 'put') return ['put', toHex(write.lease), toHex(write.holder), write.value];
   if (write.kind === 'delete') return ['delete', toHex(write.lease), '', ''];
   return ['sweep', toHex(write.seen.lease), '', write.seen.value];

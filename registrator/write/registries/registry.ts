@@ -22,7 +22,7 @@ export interface StoredKey {
   readonly revision: number;
 }
 
-export type Write =
+export type RegistryWrite =
   /**
    * `lease` is the live lease to attach the key to. `holder` is the key's lease when it was read, or 0 if the key was
    * missing. If the holder has changed since, nothing is written.
@@ -51,7 +51,7 @@ export interface Registry {
    * Applies up to {@link BATCH_KEYS_MAX} writes atomically. Resolves to false and writes nothing if the holder of any
    * put has changed. Rejects with `LeaseNotFound` if a put's lease has expired.
    */
-  write(writes: readonly Write[], options: CallOptions): Promise<boolean>;
+  write(writes: readonly RegistryWrite[], options: CallOptions): Promise<boolean>;
   /**
    * Calls `listener` on each subsequent change to a key, until `signal` aborts or the watch ends. Resolves to
    * `interrupted` if changes may have been missed, or `rejected` if the registry does not allow the watch. Never
@@ -89,6 +89,8 @@ export async function listLeasedKeys(
  * condition fails.
  */
 export async function isWritable(registry: Registry, keys: readonly string[], options: CallOptions): Promise<boolean> {
-  const probes = keys.map((key): Write => ({ kind: 'sweep', key, seen: { key, value: '', lease: 0n, revision: 0 } }));
+  const probes = keys.map(
+    (key): RegistryWrite => ({ kind: 'sweep', key, seen: { key, value: '', lease: 0n, revision: 0 } }),
+  );
   return (await registry.write(probes, options).catch(ignoreDenial)) !== undefined;
 }

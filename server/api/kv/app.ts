@@ -20,7 +20,7 @@ import { type AuthorFieldProvider, type ListRequest, listChildren, listPrefix } 
 import { buildOpenApiDocument, type OpenApiOptions } from './openapi.ts';
 import { Parameters } from './parameters.ts';
 import { readKey } from './read-key.ts';
-import { parseTarget, readKeyTarget, type Target } from './target.ts';
+import { parseTarget, type RequestTarget, readKeyTarget } from './target.ts';
 import { TtlLeases } from './ttl-leases.ts';
 import { Watches } from './watch.ts';
 import { WATCH_TIMINGS, type WatchTimings } from './watch-responder.ts';
@@ -105,7 +105,7 @@ class KvHandler {
     });
   }
 
-  #validate(c: Context, { key }: Target, { use }: Parameters): void {
+  #validate(c: Context, { key }: RequestTarget, { use }: Parameters): void {
     const { webSocket } = (c.env ?? {}) as Connection;
     if (key === '' && (use === 'read' || use === 'put' || use === 'delete')) {
       throw badRequest(
@@ -133,7 +133,7 @@ class KvHandler {
   async #run(
     c: Context,
     call: KvCall,
-    { key }: Target,
+    { key }: RequestTarget,
     rawParameters: Parameters,
     body: Uint8Array | undefined,
   ): Promise<Response> {

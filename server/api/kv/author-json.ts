@@ -1,6 +1,6 @@
 /** `?history` and `?authors`: the author, time and reason of key changes, as JSON. */
 import { rpcs } from '../../../core/rpc/table.ts';
-import { type Author, AuthorKind } from '../../../core/wire/history.ts';
+import { AuthorKind, type AuthorRecord } from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
 import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { badRequest, HttpError } from './errors.ts';
@@ -15,7 +15,7 @@ const KINDS: Readonly<Record<number, string>> = Object.fromEntries(
 );
 
 /** Returns null if no author was recorded for the change. */
-export function toAuthorJson(author: Author | undefined): object | null {
+export function toAuthorJson(author: AuthorRecord | undefined): object | null {
   if (author === undefined || author.time_ms === 0) return null;
   const { time_ms, name, kind, reason, token } = author;
   return {

@@ -9,7 +9,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 export const CACHED_LOGINS_MAX = 1000;
 
 /** Exchanges a password for a token; rejects with a RosterError. */
-export type Login = (name: string, password: string) => Promise<string>;
+type Login = (name: string, password: string) => Promise<string>;
 
 export class BasicAuthTokenCache {
   readonly #secret = randomBytes(32);

@@ -4,7 +4,7 @@ import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { LocalRpcClient } from '../../../lib/grpc/call/local-rpc-client.ts';
 import { BasicAuthTokenCache } from './basic-logins.ts';
-import { type Credentials, KvCall, readCredentials } from './kv-call.ts';
+import { type CallerCredentials, KvCall, readCredentials } from './kv-call.ts';
 
 /** Errors that can indicate that a cached token has expired. */
 const STALE_TOKEN_ERRORS: ReadonlySet<ErrorCode | 'Other'> = new Set([
@@ -30,7 +30,7 @@ export class CallAuthenticator {
   async run<Result>(
     c: Context,
     run: (call: KvCall) => Promise<Result>,
-    credentials: Credentials = readCredentials(c),
+    credentials: CallerCredentials = readCredentials(c),
   ): Promise<Result> {
     try {
       return await run(new KvCall(c, await this.#resolveToken(c, credentials, false)));
@@ -43,7 +43,7 @@ export class CallAuthenticator {
   }
 
   /** With `force`, logs in even if auth appears to be disabled, because this member may be lagging. */
-  async #resolveToken(c: Context, credentials: Credentials, force: boolean): Promise<string | undefined> {
+  async #resolveToken(c: Context, credentials: CallerCredentials, force: boolean): Promise<string | undefined> {
     if (credentials.kind === 'none') return undefined;
     if (credentials.kind === 'token') return credentials.token;
     const { name, password } = credentials;

@@ -8,7 +8,7 @@ import { HttpCall } from '../http/http-call.ts';
 import { parseBearer } from '../rpc/bearer.ts';
 
 /** Credentials sent with a request. */
-export type Credentials =
+export type CallerCredentials =
   | { readonly kind: 'none' }
   | { readonly kind: 'token'; readonly token: string }
   | { readonly kind: 'password'; readonly name: string; readonly password: string };
@@ -39,7 +39,7 @@ export class KvCall extends HttpCall {
  * Extracts the request's credentials. Ignores a password on a cross-origin WebSocket, because the browser may have
  * added it automatically.
  */
-export function readCredentials(c: Context): Credentials {
+export function readCredentials(c: Context): CallerCredentials {
   const header = c.req.header('authorization')?.trim();
   if (header === undefined || header === '') return { kind: 'none' };
   const basic = /^basic +([A-Za-z0-9+/=_-]*)$/i.exec(header);
@@ -52,7 +52,7 @@ export function readCredentials(c: Context): Credentials {
 }
 
 /** Like {@link readCredentials}, but also accepts the header in which Spring Cloud Config clients send a token. */
-export function readConfigCredentials(c: Context): Credentials {
+export function readConfigCredentials(c: Context): CallerCredentials {
   const token = c.req.header('x-config-token');
   return token === undefined ? readCredentials(c) : { kind: 'token', token };
 }

@@ -2,7 +2,7 @@
 
 import { rpcs } from '../../../core/rpc/table.ts';
 import { ROSTER_VERSION } from '../../config/version.ts';
-import { PARAMETERS, type Parameter, type RequestKind } from './parameters.ts';
+import { PARAMETERS, type QueryParameter, type RequestKind } from './parameters.ts';
 
 type Json = Record<string, unknown>;
 
@@ -203,7 +203,7 @@ function describeParameters(uses: readonly RequestKind[]): Json[] {
   }));
 }
 
-function toParameterSchema({ kind }: Parameter): Json {
+function toParameterSchema({ kind }: QueryParameter): Json {
   if (kind === 'flag') return { type: 'boolean' };
   if (kind === 'number') return { type: 'integer', minimum: 1 };
   return kind === 'text' ? { type: 'string', minLength: 1 } : { type: 'string', enum: kind };

@@ -19,7 +19,7 @@ export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 type ParameterKind = 'flag' | 'number' | 'text' | readonly string[];
 
-export interface Parameter {
+export interface QueryParameter {
   readonly name: string;
   readonly kind: ParameterKind;
   readonly uses: readonly RequestKind[];
@@ -117,9 +117,9 @@ const PARAMETER_TABLE = [
     uses: ['delete-prefix'],
     text: 'Confirms that you want to delete every key in the store.',
   },
-] as const satisfies readonly Parameter[];
+] as const satisfies readonly QueryParameter[];
 
-export const PARAMETERS: readonly Parameter[] = PARAMETER_TABLE;
+export const PARAMETERS: readonly QueryParameter[] = PARAMETER_TABLE;
 
 export type ParameterName = (typeof PARAMETER_TABLE)[number]['name'];
 
@@ -199,7 +199,7 @@ function parseFlag(value: string): boolean | undefined {
   return value === 'false' || value === '0' ? false : undefined;
 }
 
-function validateValue({ name, kind }: Parameter, value: ByteString): void {
+function validateValue({ name, kind }: QueryParameter, value: ByteString): void {
   if (kind === 'flag') {
     if (parseFlag(value) !== undefined) return;
     throw invalidParameterError(

@@ -8,7 +8,7 @@ import { badRequest } from './errors.ts';
 /** Prefix of every key path. */
 export const KEY_PATH_PREFIX = '/kv/';
 
-export interface Target {
+export interface RequestTarget {
   /** '' for `/kv/`. */
   readonly key: ByteString;
   /** In request order. Parameters without a value have ''. */
@@ -41,7 +41,7 @@ export function readKeyPath(request: Request, environment: unknown): string | un
 }
 
 /** Throws a RosterError if the percent-encoding is invalid. */
-export function parseTarget(target: string): Target {
+export function parseTarget(target: string): RequestTarget {
   const at = target.indexOf('?');
   const path = at < 0 ? target : target.slice(0, at);
   const query = (at < 0 ? '' : target.slice(at + 1))

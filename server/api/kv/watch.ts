@@ -13,7 +13,7 @@ import type { Parameters } from './parameters.ts';
 import { formatJsonLine, formatServerSentEvent } from './watch-lines.ts';
 import { WatchResponder, type WatchTimings } from './watch-responder.ts';
 
-export interface WatchRequest {
+interface WatchRequest {
   readonly call: KvCall;
   readonly key: ByteString;
   readonly parameters: Parameters;

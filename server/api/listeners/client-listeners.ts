@@ -12,16 +12,16 @@ import { AssertionError } from '../../../core/util/assert.ts';
 import { RequestQueue } from '../../../lib/grpc/call/request-queue.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { serveFetch } from '../../../lib/grpc/http2/fetch.ts';
-import { ErrorCode } from '../../../lib/grpc/http2/frames.ts';
+import { Http2ErrorCode } from '../../../lib/grpc/http2/frames.ts';
 import { HTTP2_DEFAULTS } from '../../../lib/grpc/http2/limits.ts';
 import type { ConnectionTotals } from '../../../lib/grpc/http2/sender.ts';
 import type { Http2Stream } from '../../../lib/grpc/http2/stream.ts';
-import type { Traffic } from '../../../lib/grpc/server/call.ts';
+import type { MessageByteCounts } from '../../../lib/grpc/server/call.ts';
 import { createGrpcHandler, type GrpcHandler, isGrpc } from '../../../lib/grpc/server/server.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { isSecureUrl } from '../../config/socket-address.ts';
-import { createListener, type Listener } from '../../transport/listen/http2-listener.ts';
+import { createListener, type Http2Listener } from '../../transport/listen/http2-listener.ts';
 import { ListenerGroup } from '../../transport/listen/listen.ts';
 import { RejectionLog } from '../../transport/tls/rejection-log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
@@ -93,7 +93,7 @@ export class ClientListeners {
   #client: HttpFrontend | undefined;
   #monitoring: HttpFrontend | undefined;
   #webSockets: WebSockets | undefined;
-  readonly #listeners: Listener[] = [];
+  readonly #listeners: Http2Listener[] = [];
   readonly #listenerGroup = new ListenerGroup();
   readonly #totals: ConnectionTotals;
   readonly #rejectionLog: RejectionLog;
@@ -154,7 +154,7 @@ export class ClientListeners {
   }
 
   /** Bytes transferred on client connections, across all protocols. */
-  get bytes(): Readonly<Traffic> {
+  get bytes(): Readonly<MessageByteCounts> {
     let [received, sent] = [0, 0];
     for (const { bytes } of this.#listeners) {
       received += bytes.received;
@@ -164,7 +164,7 @@ export class ClientListeners {
   }
 
   /** Bytes of gRPC messages exchanged with clients. */
-  get grpcBytes(): Readonly<Traffic> {
+  get grpcBytes(): Readonly<MessageByteCounts> {
     return this.#grpc.traffic;
   }
 
@@ -199,7 +199,7 @@ export class ClientListeners {
     );
   }
 
-  #createListener(endpoint: Endpoint): Listener {
+  #createListener(endpoint: Endpoint): Http2Listener {
     const { url, http } = endpoint;
     const secure = isSecureUrl(url);
     return createListener({
@@ -260,7 +260,7 @@ export class ClientListeners {
       const streamInfo = {
         target: stream.headers.path,
         remote: stream.remote,
-        cut: () => stream.reset(ErrorCode.CANCEL),
+        cut: () => stream.reset(Http2ErrorCode.CANCEL),
       };
       const { commonName, lacksCertificate } = stream;
       const environment = secure ? { ...streamInfo, commonName, lacksCertificate } : streamInfo;

@@ -1,11 +1,11 @@
 /** Peer traffic metrics, with etcd's names, labels and help text (Apache-2.0). */
 import type { Registry } from 'prom-client';
-import type { SnapshotTransfers } from '../../member/measurements/snapshot-transfers.ts';
+import type { SnapshotTransferMetrics } from '../../member/measurements/snapshot-transfers.ts';
 import type { ReceivedCounters } from '../../member/peer/incoming.ts';
 import type { SentCounters } from '../../member/peer/transport.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { registerHistogram } from './histogram-metric.ts';
-import { createPlainMetrics, type Labels, type Series } from './plain-metrics.ts';
+import { createPlainMetrics, type LabeledValue, type Labels } from './plain-metrics.ts';
 
 /** Per-peer traffic counters. */
 export interface PeerTraffic {
@@ -75,7 +75,7 @@ export function registerPeerMetrics(registry: Registry, context: RpcContext, tra
 }
 
 /** As in etcd, a peer has series only after a snapshot has been exchanged with it. */
-export function registerSnapshotMetrics(registry: Registry, transfers: SnapshotTransfers): void {
+export function registerSnapshotMetrics(registry: Registry, transfers: SnapshotTransferMetrics): void {
   const { gauge, counter } = createPlainMetrics(registry);
   for (const [direction, label] of [
     ['send', 'To'],
@@ -113,6 +113,6 @@ function toPeerSeries<Label extends string, T>(
   label: Label,
   all: ReadonlyMap<bigint, T>,
   read: (one: T) => number,
-): Series<Label>[] {
+): LabeledValue<Label>[] {
   return [...all].map(([id, counters]) => ({ labels: toPeerLabels(label, id), value: read(counters) }));
 }

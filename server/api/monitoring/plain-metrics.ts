@@ -4,7 +4,7 @@ import type { Metric, Registry } from 'prom-client';
 export type Labels<Name extends string> = Readonly<Record<Name, string>>;
 
 /** A value and its labels. Return the same `labels` object on every scrape so that it is formatted only once. */
-export interface Series<Label extends string> {
+export interface LabeledValue<Label extends string> {
   readonly labels: Labels<Label>;
   readonly value: number;
 }
@@ -12,7 +12,7 @@ export interface Series<Label extends string> {
 /** A metric declares its labels because it may have no series to show them. */
 type Source<Label extends string> =
   | [read: () => number | Promise<number>]
-  | [labelNames: readonly Label[], read: () => readonly Series<NoInfer<Label>>[]];
+  | [labelNames: readonly Label[], read: () => readonly LabeledValue<NoInfer<Label>>[]];
 
 export interface PlainMetrics {
   gauge<Label extends string>(name: string, help: string, ...source: Source<Label>): void;

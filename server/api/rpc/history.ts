@@ -102,7 +102,7 @@ function buildChangesResponse(
       key,
       revision: main,
       create_revision: created,
-      author: store.authors.find(main) ?? createDefaultMessage(h.Author),
+      author: store.authors.find(main) ?? createDefaultMessage(h.AuthorRecord),
     })),
     next: isComplete || last === undefined ? '' : `${last.main}.${last.sub}`,
   };
@@ -114,7 +114,7 @@ function lookUpAuthors({ machine }: RpcContext, { changes: asked }: h.AuthorsReq
     header: createHeader(store.revision),
     authors: asked.map(({ key, revision }) => {
       const changed = store.findChangeRevision(key, revision);
-      return (changed === undefined ? undefined : store.authors.find(changed)) ?? createDefaultMessage(h.Author);
+      return (changed === undefined ? undefined : store.authors.find(changed)) ?? createDefaultMessage(h.AuthorRecord);
     }),
   };
 }

@@ -19,7 +19,7 @@ const { CREATE } = m.SortTarget.values;
 const { ASCEND, DESCEND } = m.SortOrder.values;
 
 /** A participant's key and the revision that created it. */
-export interface Claim {
+interface Claim {
   readonly key: ByteString;
   readonly revision: number;
 }

@@ -15,7 +15,7 @@ import {
   stream,
 } from '../../../lib/grpc/call/service.ts';
 import { ROSTER_VERSION, STORAGE_VERSION } from '../../config/version.ts';
-import { SnapshotSender } from '../../storage/snapshot/sender.ts';
+import { SnapshotStreamer } from '../../storage/snapshot/sender.ts';
 import type { RpcContext } from './context.ts';
 
 /** Maximum number of concurrent snapshots. Each one prevents reuse of the pages it reads. */
@@ -39,7 +39,7 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
   readonly #openCalls: Set<SnapshotCall>;
   #started = false;
   #closed = false;
-  #sender: SnapshotSender | undefined;
+  #sender: SnapshotStreamer | undefined;
   #stallTimer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -79,16 +79,16 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
 
   #begin(): void {
     const { clusterId } = this.#context.identity;
-    this.#sender = new SnapshotSender(this.#context.machine.read(), clusterId, ROSTER_VERSION);
+    this.#sender = new SnapshotStreamer(this.#context.machine.read(), clusterId, ROSTER_VERSION);
     this.#measure(this.#sender);
   }
 
-  #measure(sender: SnapshotSender): void {
+  #measure(sender: SnapshotStreamer): void {
     const measured = sender.measure();
     this.#schedule(() => (measured ? this.#send(sender) : this.#measure(sender)));
   }
 
-  #send(sender: SnapshotSender): void {
+  #send(sender: SnapshotStreamer): void {
     for (let sent = 0; sent < BLOBS_PER_TURN; sent++) {
       const blob = sender.next();
       if (blob === undefined) {

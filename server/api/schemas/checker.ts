@@ -52,7 +52,7 @@ const createThread = (batch?: BatchLimits<ValidationJob>) =>
     batch,
   });
 
-export interface Check {
+interface Check {
   /** The schema's prefix and the first key being checked. */
   readonly prefix: ByteString;
   readonly key: ByteString;

@@ -4,7 +4,7 @@
  */
 import { badRequest, HttpError } from '../kv/errors.ts';
 
-export type DocumentFormat = 'json' | 'yaml' | 'properties';
+export type SpringFormat = 'json' | 'yaml' | 'properties';
 
 export interface ConfigAddress {
   /** Like `label`, may be a comma-separated list in which later entries take precedence. */
@@ -18,7 +18,7 @@ export interface ConfigAddress {
   /** The response shape: a list of property sources, a merged document, or a single value. */
   readonly form:
     | { readonly kind: 'environment' }
-    | { readonly kind: 'document'; readonly format: DocumentFormat }
+    | { readonly kind: 'document'; readonly format: SpringFormat }
     | { readonly kind: 'value'; readonly name: string };
 }
 
@@ -42,7 +42,7 @@ export function parseAddress(path: string, useDefaultLabel: boolean): ConfigAddr
   const document = parts.length <= 2 ? DOCUMENT_NAME_PATTERN.exec(parts.at(-1)!) : null;
   if (document !== null) {
     const [, app, profiles, suffix] = document;
-    const format = suffix === 'yml' ? 'yaml' : (suffix as DocumentFormat);
+    const format = suffix === 'yml' ? 'yaml' : (suffix as SpringFormat);
     return buildAddress(app!, profiles!, parts.length === 2 ? parts[0] : undefined, { kind: 'document', format });
   }
   const [app, profiles, label, ...names] = parts;

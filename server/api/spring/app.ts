@@ -16,9 +16,9 @@ import { parseAddress } from './address.ts';
 import { authorize } from './permission.ts';
 import type { Queues, Rendering } from './rendering.ts';
 import { ENVIRONMENT_MEDIA_TYPE } from './response.ts';
-import { Snapshots } from './snapshots.ts';
+import { ConfigurationSnapshots } from './snapshots.ts';
 import { listPrefixes } from './sources.ts';
-import { WorkQueue } from './work-queue.ts';
+import { SlicedWorkQueue } from './work-queue.ts';
 
 export interface ConfigAppOptions {
   readonly context: RpcContext;
@@ -36,14 +36,14 @@ interface RouteDeps {
   readonly context: RpcContext;
   readonly own: LocalRpcClient;
   readonly queues: Queues;
-  readonly snapshots: Snapshots;
+  readonly snapshots: ConfigurationSnapshots;
 }
 
 export function createConfigApp({ context, methods, hasStrictLabels = false }: ConfigAppOptions): Hono {
   const own = new LocalRpcClient(methods);
   const callers = new CallAuthenticator(own, () => context.machine.auth.enabled);
-  const queues = { small: new WorkQueue(context), large: new WorkQueue(context) };
-  const route = { context, own, queues, snapshots: new Snapshots(context, queues) };
+  const queues = { small: new SlicedWorkQueue(context), large: new SlicedWorkQueue(context) };
+  const route = { context, own, queues, snapshots: new ConfigurationSnapshots(context, queues) };
   const app = new Hono();
   app.all('/config/*', async (c) => {
     try {

@@ -1,16 +1,16 @@
 /** Converts keys to Spring property names: `db/host` becomes `db.host`, and `list/0` becomes `list[0]`. */
 import { utf8ToText } from '../../../core/util/bytes.ts';
 import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../../../lib/formats/depth.ts';
-import type { Entry } from '../../../model/config/document.ts';
+import type { DocumentEntry } from '../../../model/config/document.ts';
 import { formatPropertyName, type PathStep, parseKey } from '../../../model/config/key-path.ts';
 import { sortMarkersFirst, writeEntry } from '../../../model/config/layers.ts';
 import { type Directory, isListIndex } from '../../../model/config/tree.ts';
 import { badRequest } from '../kv/errors.ts';
-import { configTooLargeError, type Source } from './sources.ts';
+import { configTooLargeError, type PropertySource } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
 /** Stores the key rather than its parsed steps, which would use many times more memory. */
-export interface Property extends Omit<Entry, 'steps'> {
+export interface Property extends Omit<DocumentEntry, 'steps'> {
   readonly key: string;
   readonly name: string;
 }
@@ -20,7 +20,7 @@ export type Properties = ReadonlyMap<string, string>;
 export const CONTAINERS_MAX = 200_000;
 
 /** Omits values that are not UTF-8; they can be read individually. */
-export function* readProperties({ values }: Source): Work<Property[]> {
+export function* readProperties({ values }: PropertySource): Work<Property[]> {
   const properties: Property[] = [];
   for (const [key, bytes] of values) {
     const { steps, marker } = parseKey(key, bytes.length === 0);
@@ -61,7 +61,7 @@ function* listIndexedParents(name: string): Generator<string, void> {
  * Spring's merge rule: the first source that defines a name wins, a list replaces another list entirely, and a value
  * never hides the names under it. Indexed names form a list only if they start at 0. The result is sorted.
  */
-export function* mergeSources(sources: readonly Source[]): Work<Property[]> {
+export function* mergeSources(sources: readonly PropertySource[]): Work<Property[]> {
   const layers: Property[][] = [];
   const lists = new Set<string>();
   for (const source of sources) layers.push(yield* readProperties(source));

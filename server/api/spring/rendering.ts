@@ -8,12 +8,12 @@ import {
   tooManyReadsError,
 } from '../rpc/read-budget.ts';
 import type { ConfigResponse } from './response.ts';
-import type { Work, WorkQueue } from './work-queue.ts';
+import type { SlicedWorkQueue, Work } from './work-queue.ts';
 
 /** Small configurations have their own queue so that they do not wait behind large ones. */
 export interface Queues {
-  readonly small: WorkQueue;
-  readonly large: WorkQueue;
+  readonly small: SlicedWorkQueue;
+  readonly large: SlicedWorkQueue;
 }
 
 /** Ratio of total memory (values plus response) to the memory of the values alone. */

@@ -13,10 +13,16 @@ import {
 } from '../../../model/config/writers.ts';
 import { KEY_SYNTAX, SCHEMAS_PREFIX } from '../../../model/schemas/schema.ts';
 import { badRequest, HttpError } from '../kv/errors.ts';
-import type { ConfigAddress, DocumentFormat } from './address.ts';
+import type { ConfigAddress, SpringFormat } from './address.ts';
 import { resolvePlaceholders } from './placeholders.ts';
 import { buildTree, mergeSources, type Properties, type Property, readProperties, toValues } from './properties.ts';
-import { configTooLargeError, listLabelPrefixes, listPrefixes, type Source, type Sources } from './sources.ts';
+import {
+  configTooLargeError,
+  listLabelPrefixes,
+  listPrefixes,
+  type PropertySource,
+  type PropertySources,
+} from './sources.ts';
 import type { Work } from './work-queue.ts';
 
 export interface ConfigResponse {
@@ -40,7 +46,11 @@ export const ENVIRONMENT_MEDIA_TYPE = 'application/vnd.spring-cloud.config-serve
 const BODY_BYTES_MAX = 64 * 2 ** 20;
 const CHUNK_CHARS = 64 * 1024;
 
-export function* renderResponse(address: ConfigAddress, read: Sources, options: RenderOptions): Work<ConfigResponse> {
+export function* renderResponse(
+  address: ConfigAddress,
+  read: PropertySources,
+  options: RenderOptions,
+): Work<ConfigResponse> {
   const { form } = address;
   const { sources, revision } = read;
   if (options.requiresLabel) checkLabel(address, sources);
@@ -52,10 +62,10 @@ export function* renderResponse(address: ConfigAddress, read: Sources, options: 
 }
 
 /** Spring's client tries its next label only after a 404. */
-function checkLabel(address: ConfigAddress, sources: readonly Source[]): void {
+function checkLabel(address: ConfigAddress, sources: readonly PropertySource[]): void {
   const labelDirectories = listLabelPrefixes(address);
   const unlabeled = listPrefixes({ ...address, label: undefined });
-  const isLabeled = ({ prefix }: Source): boolean =>
+  const isLabeled = ({ prefix }: PropertySource): boolean =>
     !unlabeled.includes(prefix) && labelDirectories.some((directory) => prefix.startsWith(directory));
   if (labelDirectories.length === 0 || sources.some(isLabeled)) return;
   throw new HttpError(`no such label: ${address.label!}`, {
@@ -67,8 +77,8 @@ function checkLabel(address: ConfigAddress, sources: readonly Source[]): void {
 
 function* prepareDocument(
   address: ConfigAddress,
-  format: DocumentFormat,
-  all: readonly Source[],
+  format: SpringFormat,
+  all: readonly PropertySource[],
   options: RenderOptions,
 ): Work<TextChunks> {
   const sources = all.filter(({ prefix }) => !prefix.startsWith(SCHEMAS_PREFIX));
@@ -82,13 +92,17 @@ function* prepareDocument(
   return format === 'yaml' ? writeYaml(tree) : appendNewline(writeJson(tree));
 }
 
-function* concatenate(sources: readonly Source[]): Work<Property[]> {
+function* concatenate(sources: readonly PropertySource[]): Work<Property[]> {
   const layers: Property[][] = [];
   for (const source of sources) layers.push(yield* readProperties(source));
   return layers.flat();
 }
 
-function* applySchemas(tree: Directory<string>, address: ConfigAddress, sources: readonly Source[]): Work<void> {
+function* applySchemas(
+  tree: Directory<string>,
+  address: ConfigAddress,
+  sources: readonly PropertySource[],
+): Work<void> {
   const layers = listPrefixes(address)
     .filter((prefix) => prefix.startsWith(SCHEMAS_PREFIX))
     .map((prefix) => {
@@ -113,7 +127,7 @@ function* appendNewline(pieces: TextChunks): TextChunks {
 
 function* renderEnvironment(
   { app, profiles, label }: ConfigAddress,
-  { sources, revision }: Sources,
+  { sources, revision }: PropertySources,
   { acceptsEnvironment }: RenderOptions,
 ): Work<ConfigResponse> {
   const named = new Map<string, Properties>();
@@ -127,7 +141,7 @@ function* renderEnvironment(
   return { type: acceptsEnvironment ? ENVIRONMENT_MEDIA_TYPE : 'application/json', etag: `W/${etag}`, body, revision };
 }
 
-function renderValue(name: string, { sources, revision }: Sources): ConfigResponse {
+function renderValue(name: string, { sources, revision }: PropertySources): ConfigResponse {
   const source = sources.find(({ values }) => values.has(name));
   if (source === undefined) {
     throw new HttpError(`configuration key ${name} not found`, {

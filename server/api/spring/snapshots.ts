@@ -12,7 +12,7 @@ import { estimateBytes, listPrefixes, readSources } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
 /** Everything that a response depends on besides the keys. */
-export interface Query {
+interface Query {
   /** Undefined while authentication is disabled. */
   readonly user: string | undefined;
   readonly address: ConfigAddress;
@@ -23,7 +23,7 @@ export interface Query {
  * A configuration from its first read until its next change. Holds no values while all of its requests are
  * long-polling.
  */
-export class Snapshot {
+class Snapshot {
   /** Number of requests that have joined. */
   requestCount = 0;
   /** Set when the first render starts reading. */
@@ -70,7 +70,7 @@ export class Snapshot {
   }
 }
 
-export class Snapshots {
+export class ConfigurationSnapshots {
   readonly #context: RpcContext;
   readonly #queues: Queues;
   readonly #latestSnapshots = new Map<string, Snapshot>();

@@ -22,15 +22,15 @@ const PREFIXES_MAX = 128;
 const SHARED_APP = 'application';
 
 /** The keys under one prefix. */
-export interface Source {
+export interface PropertySource {
   readonly prefix: string;
   readonly values: ReadonlyMap<string, Uint8Array>;
 }
 
-export interface Sources {
+export interface PropertySources {
   readonly revision: number;
   /** The first source that defines a name wins. Empty sources are omitted. */
-  readonly sources: readonly Source[];
+  readonly sources: readonly PropertySource[];
 }
 
 /** Returns the prefixes in descending order of precedence. As in Spring, a profile takes precedence over a label. */
@@ -63,14 +63,14 @@ export function estimateBytes({ machine }: RpcContext, prefixes: readonly string
 }
 
 /** Reads at the store's revision as of the first step. Does not check permissions. */
-export function* readSources({ machine }: RpcContext, prefixes: readonly string[]): Work<Sources> {
+export function* readSources({ machine }: RpcContext, prefixes: readonly string[]): Work<PropertySources> {
   const { revision } = machine.store;
   const readers = prefixes.map((prefix) => orThrow(machine.rangeReader(buildPrefixRange(prefix))));
   const limitError = (limit: string) =>
     configTooLargeError(`the configuration under ${prefixes.join(' and ')} exceeds the limit of ${limit}`);
   try {
     if (readers.reduce((sum, { count }) => sum + count, 0) > KEYS_MAX) throw limitError(`${KEYS_MAX} keys`);
-    const sources: Source[] = [];
+    const sources: PropertySource[] = [];
     let [nameBytes, valueBytes] = [0, 0];
     for (const [index, reader] of readers.entries()) {
       const prefix = prefixes[index]!;

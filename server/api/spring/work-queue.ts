@@ -8,7 +8,7 @@ export type Work<T> = Generator<void, T, void>;
 
 const SLICE_MS = 5;
 
-export class WorkQueue {
+export class SlicedWorkQueue {
   readonly #context: RpcContext;
   /** In order of arrival. Each call runs one step and returns whether the job has finished. */
   readonly #jobs = new Set<() => boolean>();

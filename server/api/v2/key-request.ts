@@ -38,7 +38,7 @@ export interface KeyWatch {
   readonly waitIndex: number;
 }
 
-export type KeyRequest = KeyRead | KeyWrite | KeyWatch;
+export type V2KeyRequest = KeyRead | KeyWrite | KeyWatch;
 
 const UINT64_MAX = 2n ** 64n - 1n;
 
@@ -48,7 +48,7 @@ export function parseKeyRequest(
   path: ByteString,
   form: Form | FormError,
   nowMs: number,
-): KeyRequest | V2Error {
+): V2KeyRequest | V2Error {
   if (form instanceof FormError) return new V2Error(V2ErrorCode.INVALID_FORM, form.text);
   // Fast path: two thirds of all requests have no parameters.
   const fields = form.size === 0 ? DEFAULT_FIELDS : parseFields(method, form);

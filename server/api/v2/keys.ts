@@ -14,7 +14,7 @@ import type { CredentialVerifier } from './credentials.ts';
 import { fromRpcError, fromStoreError, toV2Error, V2Error } from './errors.ts';
 import { type Form, FormError, parseForm, unescapePath } from './form.ts';
 import { type Clock, fitsInOneChunk, formatReadChunks, formatResult, formatV2Error, isCreated } from './json.ts';
-import { type KeyRead, type KeyRequest, type KeyWatch, type KeyWrite, parseKeyRequest } from './key-request.ts';
+import { type KeyRead, type KeyWatch, type KeyWrite, parseKeyRequest, type V2KeyRequest } from './key-request.ts';
 import type { V2Methods } from './methods.ts';
 import { V2WatchResponder } from './watch-responder.ts';
 
@@ -66,7 +66,7 @@ export class KeysHandler {
     return response;
   }
 
-  async #serve(c: Context, request: KeyRequest): Promise<Response> {
+  async #serve(c: Context, request: V2KeyRequest): Promise<Response> {
     const call = new V2Call(c);
     const identified = call.identify(this.#context, this.#credentials);
     const authError = identified === undefined ? undefined : await identified;

@@ -53,7 +53,7 @@ async function discoverViaRegistry<Flags extends BootstrapFlags & DiscoveryFlags
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
   }
   // Loaded on demand, because startup rarely needs a gRPC client.
-  const [{ Upstream }, { Registry }] = await Promise.all([
+  const [{ Upstream }, { DiscoveryRegistry }] = await Promise.all([
     import('../../transport/upstream/upstream.ts'),
     import('./registry.ts'),
   ]);
@@ -66,7 +66,7 @@ async function discoverViaRegistry<Flags extends BootstrapFlags & DiscoveryFlags
   });
   try {
     log.info({ endpoints, token }, 'registering with the discovery service');
-    const registry = new Registry({
+    const registry = new DiscoveryRegistry({
       upstream,
       token,
       ...parseCredentials(flags),

@@ -44,7 +44,7 @@ interface RegistryState {
 
 const isStaleTokenError = (error: unknown): boolean => hasCode(error, 'InvalidAuthToken', 'AuthOldRevision');
 
-export class Registry {
+export class DiscoveryRegistry {
   readonly #options: RegistryOptions;
   readonly #prefix: string;
   #authToken: string | undefined;

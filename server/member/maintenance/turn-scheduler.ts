@@ -2,7 +2,7 @@
  * Schedules the node's processing turns. A turn normally waits until all sockets have been read, so that it batches
  * requests from many clients. A frame from a peer is already a batch, so its turn runs immediately.
  */
-export class TurnScheduler {
+export class EventLoopScheduler {
   #isCollecting = false;
   #pendingTurn: (() => void) | undefined;
 

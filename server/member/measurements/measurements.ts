@@ -4,7 +4,7 @@
  */
 import type { NodeDeps, NodeObserver, NodeWal, SnapshotPhase } from '../../../core/node/deps.ts';
 import { DurationHistogram } from './duration-histogram.ts';
-import { SnapshotTransfers, type TransferDirection } from './snapshot-transfers.ts';
+import { SnapshotTransferMetrics, type TransferDirection } from './snapshot-transfers.ts';
 
 /** Interval at which event loop lag is sampled. */
 const LOOP_INTERVAL_MS = 100;
@@ -109,7 +109,7 @@ export class WriteStages implements NodeObserver {
   readonly apply = createStageHistogram();
   readonly answer = createStageHistogram();
   slowApplies = 0;
-  readonly snapshots = new SnapshotTransfers();
+  readonly snapshots = new SnapshotTransferMetrics();
   readonly #options: StageOptions;
   readonly #trackedWrites: TrackedWrite[] = [];
   #lastIndex = 0;

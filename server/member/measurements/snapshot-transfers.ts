@@ -13,7 +13,7 @@ export interface TransferStats {
   readonly duration: DurationHistogram;
 }
 
-export class SnapshotTransfers {
+export class SnapshotTransferMetrics {
   readonly #byPeer = { send: new Map<bigint, TransferStats>(), receive: new Map<bigint, TransferStats>() };
 
   /** Keyed by peer ID. Contains only peers that have sent or received a snapshot. */

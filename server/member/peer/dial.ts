@@ -20,7 +20,7 @@ import {
 } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 
-export interface DialTarget {
+interface DialTarget {
   readonly url: string;
   readonly lane: Lane;
   readonly to: bigint;

@@ -3,7 +3,7 @@
  */
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { PeerMessage } from '../../../core/node/peer-message.ts';
-import { MessageType } from '../../../core/raft/messages.ts';
+import { RaftMessageType } from '../../../core/raft/messages.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { Reader } from '../../../core/wire/reader.ts';
 import { message, repeated, sub } from '../../../core/wire/schema.ts';
@@ -47,6 +47,6 @@ export function decodeFrame(frame: Uint8Array, messagesMax: number): PeerMessage
  * members. Data messages (APPEND, Forward, Chunk) stay in order, because a follower rejects an out-of-order APPEND.
  */
 export function isUrgent(message: PeerMessage): boolean {
-  if (message.raft !== undefined) return message.raft.type !== MessageType.values.APPEND;
+  if (message.raft !== undefined) return message.raft.type !== RaftMessageType.values.APPEND;
   return message.forward === undefined && message.chunk === undefined;
 }

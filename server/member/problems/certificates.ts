@@ -1,6 +1,6 @@
 /** Detects certificates that have expired or will expire soon, and updated TLS files that cannot be loaded. */
 import { X509Certificate } from 'node:crypto';
-import type { Credentials } from '../../transport/tls/credentials.ts';
+import type { TlsCredentials } from '../../transport/tls/credentials.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import type { Problem } from './problem.ts';
 
@@ -28,7 +28,7 @@ export interface ListenerTls {
   readonly tls: Tls | undefined;
 }
 
-const validityCache = new WeakMap<Credentials, readonly CertificateValidity[]>();
+const validityCache = new WeakMap<TlsCredentials, readonly CertificateValidity[]>();
 
 export function listCertificateValidities({ side, tls }: ListenerTls): readonly CertificateValidity[] {
   if (tls === undefined) return [];

@@ -18,7 +18,7 @@ import {
 import type { ConfState } from '../../../core/raft/messages.ts';
 import { encode } from '../../../core/wire/binary.ts';
 import type { Member } from '../../../core/wire/messages.ts';
-import { type Entry, EntryType, type HardState, MemberChange } from '../../../core/wire/stored.ts';
+import { EntryType, type HardState, type LogEntry, MemberChange } from '../../../core/wire/stored.ts';
 import type { Logger } from '../../config/log.ts';
 import { fromCallback } from '../../storage/disk/from-callback.ts';
 
@@ -96,7 +96,7 @@ export interface AppliedConf {
 }
 
 export interface ForcedEntries {
-  readonly entries: Entry[];
+  readonly entries: LogEntry[];
   readonly hardState: HardState;
   /** IDs of the removed members. */
   readonly removed: readonly bigint[];
@@ -118,7 +118,7 @@ export function buildForcedEntries(
   const { vote } = log.hardState ?? { vote: 0n };
   // A founding member that never reached its peers is still in term 0, which is not a valid term for an entry.
   const term = Math.max(1, log.hardState?.term ?? 0);
-  const entries: Entry[] = [];
+  const entries: LogEntry[] = [];
   const append = (change: ConfChange) => {
     const index = log.prevIndex + log.entries.length + entries.length + 1;
     const entry = { type: EntryType.values.CONF_CHANGE, term, index, data: encode(ConfChange, change) };

@@ -30,13 +30,13 @@ export function extractMetadata(call: CallContext): RequestMetadata {
 }
 
 /** Callers with the same token (or with none) have the same ID and may share responses. */
-export interface Caller {
+export interface ProxyCaller {
   readonly id: string;
   /** Credentials for calls that the proxy makes on the caller's behalf. */
   readonly metadata: RequestMetadata;
 }
 
-export function identifyCaller(call: CallContext): Caller {
+export function identifyCaller(call: CallContext): ProxyCaller {
   const { token, authorization } = extractMetadata(call);
   const metadata = {
     ...(token === undefined ? {} : { token }),

@@ -8,13 +8,13 @@ import { type Method, unary } from '../../../lib/grpc/call/service.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { completeCall } from './caller.ts';
 import { forwardUnary } from './forward.ts';
-import { createProxyMember, type Registration } from './registration.ts';
+import { createProxyMember, type ProxyRegistration } from './registration.ts';
 
 export interface ClusterProxyDeps {
   readonly upstream: Upstream;
   /** See --advertise-client-url. If empty, the real members are listed. */
   readonly advertisedUrl: string;
-  readonly registration: Pick<Registration, 'members'> | undefined;
+  readonly registration: Pick<ProxyRegistration, 'members'> | undefined;
 }
 
 export function createClusterProxyMethods({ upstream, advertisedUrl, registration }: ClusterProxyDeps): Method[] {

@@ -17,7 +17,7 @@ import {
 } from '../../../lib/grpc/call/service.ts';
 import { OrderedResponses } from '../../api/rpc/lease.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
-import { type Caller, completeCall, identifyCaller, proxyLimitError } from './caller.ts';
+import { completeCall, identifyCaller, type ProxyCaller, proxyLimitError } from './caller.ts';
 import { forwardCall } from './forward.ts';
 
 /** Maximum number of pending renewals across all callers with the same token. */
@@ -100,7 +100,7 @@ class RenewalBatcher {
   readonly #pendingRenewals = new Map<bigint, Renewal>();
   #pendingCallbackCount = 0;
 
-  constructor(deps: LeaseProxyDeps, { metadata }: Caller, onEnd: () => void) {
+  constructor(deps: LeaseProxyDeps, { metadata }: ProxyCaller, onEnd: () => void) {
     this.#deps = deps;
     this.#onEnd = onEnd;
     const owner = {

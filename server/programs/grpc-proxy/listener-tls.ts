@@ -3,12 +3,16 @@ import { join } from 'node:path';
 import type { SecureVersion } from 'node:tls';
 import { toOpenSslCiphers } from '../../config/cipher-suites.ts';
 import type { Logger } from '../../config/log.ts';
-import { openTlsFiles, type TlsFiles } from '../../transport/tls/files.ts';
+import { openTlsFiles, type WatchedTlsFiles } from '../../transport/tls/files.ts';
 import { ensureSelfSignedFiles } from '../../transport/tls/self-signed.ts';
 import type { ProxyFlags } from './flags.ts';
 
 /** Returns undefined if clients connect without TLS. Rejects with a RosterError that names the unusable file. */
-export async function openListenerTls(flags: ProxyFlags, host: string, log: Logger): Promise<TlsFiles | undefined> {
+export async function openListenerTls(
+  flags: ProxyFlags,
+  host: string,
+  log: Logger,
+): Promise<WatchedTlsFiles | undefined> {
   let keyPair = { certFile: flags['cert-file'], keyFile: flags['key-file'] };
   if (keyPair.certFile === '') {
     if (!flags['auto-tls']) return undefined;

@@ -33,7 +33,7 @@ import { createLeaseProxyMethods, type LeaseCounts } from './lease.ts';
 import { openListenerTls } from './listener-tls.ts';
 import { createProxyMetrics } from './metrics.ts';
 import { ReadCache } from './read-cache.ts';
-import { Registration } from './registration.ts';
+import { ProxyRegistration } from './registration.ts';
 import { RevisionTracker } from './revisions.ts';
 import { invalidatingRpcs, passthroughRpcs } from './rpcs.ts';
 import { createWatchProxyMethods } from './watch.ts';
@@ -210,9 +210,9 @@ async function resolveEndpoints(flags: ProxyFlags): Promise<readonly string[]> {
   throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
 }
 
-function createRegistration(flags: ProxyFlags, client: ClientOptions, log: Logger): Registration | undefined {
+function createRegistration(flags: ProxyFlags, client: ClientOptions, log: Logger): ProxyRegistration | undefined {
   if (flags['resolver-prefix'] === '') return undefined;
-  return new Registration({
+  return new ProxyRegistration({
     client,
     prefix: `${flags.namespace}${flags['resolver-prefix']}`,
     address: flags['advertise-client-url'],

@@ -26,7 +26,7 @@ export interface RegistrationOptions {
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 5_000;
 
-export class Registration extends ManagedKeys {
+export class ProxyRegistration extends ManagedKeys {
   protected override readonly title = 'this proxy';
   readonly #prefix: string;
   readonly #desiredKeys: DesiredKeys;

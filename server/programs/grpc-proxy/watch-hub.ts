@@ -18,7 +18,7 @@ import {
 } from '../../../core/wire/messages.ts';
 import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { Broadcast, NO_HEADER, type WatchReceiver } from './broadcast.ts';
-import type { Caller } from './caller.ts';
+import type { ProxyCaller } from './caller.ts';
 import type { ReadCache } from './read-cache.ts';
 import type { RevisionTracker } from './revisions.ts';
 
@@ -63,7 +63,7 @@ const PERMANENT_STATUSES: ReadonlySet<number> = new Set([
   GrpcStatus.INVALID_ARGUMENT,
 ]);
 
-export class WatchHub {
+export class WatchCoalescer {
   readonly members = new Set<HubClient>();
   readonly #deps: WatchProxyDeps;
   readonly #stream: PersistentStream<WatchRequest, WatchResponse>;
@@ -78,7 +78,7 @@ export class WatchHub {
   /** Client streams waiting for a progress response. */
   readonly #progressWaiters = new Set<HubClient>();
 
-  constructor(deps: WatchProxyDeps, { metadata }: Caller) {
+  constructor(deps: WatchProxyDeps, { metadata }: ProxyCaller) {
     this.#deps = deps;
     const owner = {
       opened: () => this.#onOpen(),

@@ -20,7 +20,7 @@ import type { RequestPause } from '../../../lib/grpc/call/request-gate.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import type { Broadcast, WatchReceiver } from './broadcast.ts';
 import { identifyCaller, requiresLeader, verifiesHistory } from './caller.ts';
-import { type HubClient, WatchHub, type WatchProxyDeps } from './watch-hub.ts';
+import { type HubClient, WatchCoalescer, type WatchProxyDeps } from './watch-hub.ts';
 
 /** Maximum number of watches per client stream; the same limit that a member enforces. */
 export const STREAM_WATCHES_MAX = 100_000;
@@ -34,14 +34,14 @@ const FRAGMENT_BYTES = 2 * 1024 * 1024;
 const FIRST_KEY: ByteString = '\0';
 
 export function createWatchProxyMethods(deps: WatchProxyDeps): Method[] {
-  const hubs = new Map<string, WatchHub>();
+  const hubs = new Map<string, WatchCoalescer>();
   return [
     {
       ...rpcs.watch,
       kind: 'stream',
       open: (call: CallContext, responder: Responder<m.WatchResponse>) => {
         const caller = identifyCaller(call);
-        const hub = hubs.get(caller.id) ?? new WatchHub(deps, caller);
+        const hub = hubs.get(caller.id) ?? new WatchCoalescer(deps, caller);
         hubs.set(caller.id, hub);
         const onEnd = () => {
           if (hub.members.size === 0) hubs.delete(caller.id);
@@ -57,7 +57,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubClient {
   readonly verifiesHistory: boolean;
   blocked = false;
   readonly #deps: WatchProxyDeps;
-  readonly #hub: WatchHub;
+  readonly #hub: WatchCoalescer;
   readonly #responder: Responder<m.WatchResponse>;
   readonly #onEnd: () => void;
   readonly #pause: RequestPause | undefined;
@@ -73,7 +73,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubClient {
 
   constructor(
     deps: WatchProxyDeps,
-    hub: WatchHub,
+    hub: WatchCoalescer,
     responder: Responder<m.WatchResponse>,
     call: CallContext,
     onEnd: () => void,

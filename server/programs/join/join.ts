@@ -13,7 +13,7 @@ import { sleep } from '../../../lib/async/wait.ts';
 import { setupError } from '../setup/files.ts';
 import type { MemberSetup } from '../setup/member-setup.ts';
 import { checkDataDir, SERVICES, systemctl } from '../setup/services.ts';
-import { type Cluster, formatMemberLabel, planJoin } from './plan.ts';
+import { type ExistingCluster, formatMemberLabel, planJoin } from './plan.ts';
 import { checkPeerAccess, checkRemoval, isResponding, lacksQuorum } from './preflight.ts';
 import { inheritRetention } from './retention.ts';
 
@@ -32,7 +32,7 @@ const CONFLICT_ERRORS = [
   'NotSupportedForLearner',
 ] as const;
 
-export interface JoinOptions {
+interface JoinOptions {
   readonly client: Client;
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
@@ -163,7 +163,7 @@ export class JoinOperation {
     if (header?.member_id !== id) throw otherError(GrpcStatus.UNAVAILABLE, `another member is serving ${endpoint}`);
   }
 
-  async #readCluster(): Promise<Cluster> {
+  async #readCluster(): Promise<ExistingCluster> {
     const { header, members } = await this.#options.client.memberList();
     return { id: header?.cluster_id ?? 0n, members };
   }

@@ -5,7 +5,7 @@ import { findMembers } from '../../config/member-names.ts';
 import { isLoopback } from '../setup/addresses.ts';
 import { setupError } from '../setup/files.ts';
 
-export interface Cluster {
+export interface ExistingCluster {
   readonly id: bigint;
   readonly members: readonly Member[];
 }
@@ -35,7 +35,7 @@ export interface JoinPlan {
 export const formatMemberLabel = ({ ID, name }: Member): string => name || ID.toString(16);
 
 /** Throws a RosterError if the candidate must not join. */
-export function planJoin(cluster: Cluster, candidate: JoinCandidate): JoinPlan {
+export function planJoin(cluster: ExistingCluster, candidate: JoinCandidate): JoinPlan {
   const self = findSelf(cluster, candidate);
   const remove = findMemberToReplace(cluster, candidate, self);
   const peers = cluster.members.filter((member) => member !== self && member !== remove);
@@ -44,7 +44,7 @@ export function planJoin(cluster: Cluster, candidate: JoinCandidate): JoinPlan {
   return { self, remove, peers, replacesSelf: candidate.identity !== undefined && named === self };
 }
 
-function findSelf({ id, members }: Cluster, { identity, peerUrl, dataDir }: JoinCandidate): Member | undefined {
+function findSelf({ id, members }: ExistingCluster, { identity, peerUrl, dataDir }: JoinCandidate): Member | undefined {
   // A member has no name until it starts. After that, its ID must never be used without its data.
   if (identity === undefined) return members.find(({ name, peerURLs }) => name === '' && peerURLs.includes(peerUrl));
   const self = members.find(({ ID }) => ID === identity.memberId);
@@ -59,7 +59,7 @@ function findSelf({ id, members }: Cluster, { identity, peerUrl, dataDir }: Join
 }
 
 function findMemberToReplace(
-  { members }: Cluster,
+  { members }: ExistingCluster,
   candidate: JoinCandidate,
   self: Member | undefined,
 ): Member | undefined {

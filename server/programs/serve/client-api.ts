@@ -1,5 +1,5 @@
 /** A member's client-facing API: the HTTP apps built on its RPCs, and the listeners that serve both. */
-import type { Credentials } from '../../../core/auth/credentials.ts';
+import type { CredentialStore } from '../../../core/auth/credentials.ts';
 import { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import { createMetrics } from '../../api/monitoring/metrics.ts';
@@ -97,7 +97,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
   return listeners;
 }
 
-function enforceRevocations(tls: Tls, credentials: Credentials): void {
+function enforceRevocations(tls: Tls, credentials: CredentialStore): void {
   const revoked = new RevokedNames((name) => credentials.findRevokedCertificate(name)?.issued_before);
   tls.revokedNames = revoked;
   credentials.onCertificatesChange = () => revoked.recheck();

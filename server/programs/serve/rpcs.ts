@@ -8,7 +8,7 @@ import type { Security } from '../../api/security/security.ts';
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { Logger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import { Traffic } from '../../console/traffic.ts';
+import { TrafficSampler } from '../../console/traffic.ts';
 import type { Quota } from '../../member/maintenance/quota.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { Storage } from '../../member/start/storage.ts';
@@ -29,7 +29,7 @@ export interface RpcDeps {
 
 export interface Rpcs extends InstrumentedMethods {
   readonly context: RpcContext;
-  readonly traffic: Traffic;
+  readonly traffic: TrafficSampler;
 }
 
 export function createRpcs(deps: RpcDeps): Rpcs {
@@ -54,5 +54,5 @@ export function createRpcs(deps: RpcDeps): Rpcs {
     slowMs: flags['warning-unary-request-duration'],
     onSlow: (slow) => slowCalls.add(slow),
   });
-  return { ...methods, context, traffic: new Traffic(methods.counts, measurements.walWrite, stopping) };
+  return { ...methods, context, traffic: new TrafficSampler(methods.counts, measurements.walWrite, stopping) };
 }

@@ -24,7 +24,7 @@ import {
   computeMemberHash,
   monitorCorruption,
 } from '../../member/maintenance/corruption-check.ts';
-import { TurnScheduler } from '../../member/maintenance/turn-scheduler.ts';
+import { EventLoopScheduler } from '../../member/maintenance/turn-scheduler.ts';
 import { describeRole, LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import { DeferredTransport } from '../../member/peer/deferred-transport.ts';
@@ -106,7 +106,7 @@ export class Server implements RunningServer {
     this.#weakSecretWarning = authToken === 'simple' ? undefined : checkSecretStrength(authToken);
     const shutdown = this.#shutdown;
     const outgoing = new DeferredTransport();
-    const { schedule, withTurn } = new TurnScheduler();
+    const { schedule, withTurn } = new EventLoopScheduler();
     // Create the node first: it throws if the log and the state do not match, and nothing else needs closing yet.
     const node = createRaftNode({
       flags,

@@ -10,7 +10,7 @@ import { DATA_DIR } from './addresses.ts';
 import { fileError, readAndParseFile, setupError } from './files.ts';
 import { SettingsFile } from './settings-file.ts';
 
-export interface Service {
+interface Service {
   readonly unit: string;
   readonly user: string;
   readonly settings: string;

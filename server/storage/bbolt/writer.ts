@@ -24,7 +24,7 @@ export const PAGE_BYTES = 4096;
 const ELEMENTS_MAX = 65534;
 
 /** The values stored in the meta pages. */
-export interface Layout {
+export interface PageLayout {
   readonly root: number;
   readonly pages: number;
 }
@@ -33,7 +33,7 @@ export interface Layout {
 export type PageSink = (bytes: Buffer) => void;
 
 /** Encodes the two meta pages that start a file with this layout. */
-export function encodeMetaPages(layout: Layout): Buffer {
+export function encodeMetaPages(layout: PageLayout): Buffer {
   const meta = { ...layout, pageBytes: PAGE_BYTES };
   // Both have the same content; the higher transaction number makes the first one current.
   return Buffer.concat([
@@ -74,7 +74,7 @@ export class BboltWriter {
   }
 
   /** Ends the last bucket and writes the root bucket. */
-  finish(): Layout {
+  finish(): PageLayout {
     this.#endBucket();
     const tree = this.#createTree(BUCKET_FLAG);
     for (const { name, value } of this.#buckets) tree.add(name, value);

@@ -9,10 +9,17 @@ import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { findDurabilityWarning, requireSupportedPlatform } from '../../../lib/host/platform.ts';
 import { DbDirectory } from './db-directory.ts';
-import { type DirectoryLock, isDirectoryLockName, type LockOptions, lockDirectory } from './directory-lock.ts';
+import { type DirectoryLock, type DirectoryLockOptions, isDirectoryLockName, lockDirectory } from './directory-lock.ts';
 import { diskError, getErrorCode } from './disk-error.ts';
 import { checkRemoteFileSystem } from './file-system.ts';
-import { DATA_FORMAT, MARKER_FILE, type Marker, readMarker, syncDirectory, writeMarker } from './marker.ts';
+import {
+  DATA_FORMAT,
+  type DataDirectoryMarker,
+  MARKER_FILE,
+  readMarker,
+  syncDirectory,
+  writeMarker,
+} from './marker.ts';
 import { inheritOwner } from './ownership.ts';
 
 const DIRECTORY_MODE = 0o700;
@@ -26,9 +33,9 @@ export interface DataDir {
   /** The current database directory. */
   readonly dbPath: string;
   /** The content of `roster.json`. */
-  readonly marker: Marker;
+  readonly marker: DataDirectoryMarker;
   /** Updates `roster.json` durably. Throws a RosterError. */
-  mark(changes: Partial<Marker>): void;
+  mark(changes: Partial<DataDirectoryMarker>): void;
   /** Changes any root-created files to the directory's owner, and releases the lock. */
   close(): void;
 }
@@ -134,7 +141,11 @@ function restoreOwner(directory: string, warn: (message: string) => void): void 
 /**
  * Locks a log that is outside the data directory, because another data directory, such as a copy, may also point to it.
  */
-function lockLog(root: string, path: string, options: Omit<LockOptions, 'what'>): Promise<DirectoryLock | undefined> {
+function lockLog(
+  root: string,
+  path: string,
+  options: Omit<DirectoryLockOptions, 'what'>,
+): Promise<DirectoryLock | undefined> {
   const directory = fs.realpathSync(path);
   if (directory.startsWith(`${fs.realpathSync(root)}/`)) return Promise.resolve(undefined);
   const warning = checkRemoteFileSystem(directory);

@@ -17,7 +17,7 @@ export interface DirectoryLock {
   release(): void;
 }
 
-export interface LockOptions {
+export interface DirectoryLockOptions {
   /** Describes the directory in messages. */
   readonly what: string;
   readonly warn: (message: string) => void;
@@ -36,7 +36,7 @@ export function isDirectoryLockName(name: string): boolean {
  * Locks `directory`, which must exist. Rejects with a RosterError: FAILED_PRECONDITION names the owner, and CANCELLED
  * means that the wait was aborted.
  */
-export async function lockDirectory(directory: string, options: LockOptions): Promise<DirectoryLock> {
+export async function lockDirectory(directory: string, options: DirectoryLockOptions): Promise<DirectoryLock> {
   const { what, wait, warn } = options;
   let reportedMs = Number.NEGATIVE_INFINITY;
   for (;;) {
@@ -54,7 +54,7 @@ export async function lockDirectory(directory: string, options: LockOptions): Pr
   }
 }
 
-async function tryLock(directory: string, { what, warn }: LockOptions): Promise<DirectoryLock | LockHolder> {
+async function tryLock(directory: string, { what, warn }: DirectoryLockOptions): Promise<DirectoryLock | LockHolder> {
   const claim = await claimDirectory(directory);
   if (claim !== undefined && 'holder' in claim) return claim.holder;
   let byPid: DirectoryLock | number;

@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { open, type RootDatabase } from 'lmdb';
 import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
-import { type Generation, Overlay } from '../../../core/mvcc/overlay.ts';
+import { Overlay, type WriteGeneration } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type BorrowedRow, toBorrowedRow } from '../../../core/util/borrowed-row.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -50,7 +50,7 @@ const ROW_OVERHEAD = 1.25;
 const PAGE_BYTES = 4096;
 
 interface Commit {
-  generation: Generation;
+  generation: WriteGeneration;
   /** Frees the generation's large values. */
   freeLargeValues: () => void;
   done: (error?: Error) => void;
@@ -235,7 +235,7 @@ export class LmdbBackend implements Backend {
    * lmdb 3.5 crashes the process on a full disk, because the error message for a failed write overruns a buffer. A
    * commit therefore starts only once there is space for everything it may write.
    */
-  async #reserveSpace(generations: readonly Generation[]): Promise<Error | undefined> {
+  async #reserveSpace(generations: readonly WriteGeneration[]): Promise<Error | undefined> {
     let rows = 0;
     let bytes = 0;
     for (const generation of generations) {

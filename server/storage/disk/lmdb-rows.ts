@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RootDatabase } from 'lmdb';
 import { BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
-import type { Generation } from '../../../core/mvcc/overlay.ts';
+import type { WriteGeneration } from '../../../core/mvcc/overlay.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { Table } from './lmdb-table.ts';
 
@@ -37,7 +37,7 @@ export class RowWriter {
    * Atomically writes all rows in `generations`, oldest first. Resolves once they are on disk, or resolves to the
    * error.
    */
-  async write(generations: readonly Generation[]): Promise<Error | undefined> {
+  async write(generations: readonly WriteGeneration[]): Promise<Error | undefined> {
     let rows = 0;
     for (const generation of generations) for (const bucket of BUCKETS) rows += generation.rows[bucket].size;
     try {
@@ -51,7 +51,7 @@ export class RowWriter {
     }
   }
 
-  #putAll(generations: readonly Generation[]): void {
+  #putAll(generations: readonly WriteGeneration[]): void {
     for (const generation of generations) {
       for (const bucket of BUCKETS) {
         const table = this.#tables[bucket];
@@ -63,7 +63,7 @@ export class RowWriter {
     }
   }
 
-  async #putInSlices(generations: readonly Generation[]): Promise<void> {
+  async #putInSlices(generations: readonly WriteGeneration[]): Promise<void> {
     let rows = 0;
     let bytes = 0;
     for (const generation of generations) {

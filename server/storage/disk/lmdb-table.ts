@@ -1,7 +1,7 @@
 /** Read access to LMDB tables: key and value encodings, copied and borrowed rows, and point-in-time views. */
 import type { Database, RangeOptions, Transaction } from 'lmdb';
 import type { BackendView, Bucket } from '../../../core/mvcc/backend.ts';
-import type { Row, RowSource } from '../../../core/mvcc/overlay.ts';
+import type { PendingRow, RowSource } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import type { BorrowedRow } from '../../../core/util/borrowed-row.ts';
 import { type ByteString, EMPTY_BYTES, toByteString } from '../../../core/util/bytes.ts';
@@ -179,7 +179,7 @@ function borrowNextRow(rows: Iterator<unknown>, row: LmdbRow): boolean {
 /** A cursor over LMDB rows. Keys and values are copies that remain valid after the read transaction ends. */
 export class TableCursor implements RowSource {
   key: ByteString | undefined;
-  value: Row = null;
+  value: PendingRow = null;
   readonly #rows: Rows;
 
   /** Reads from `transaction` if given, or else from the current state. */

@@ -12,7 +12,7 @@ import { getErrorCode } from './disk-error.ts';
 export const DATA_FORMAT = 1;
 export const MARKER_FILE = 'roster.json';
 
-export interface Marker {
+export interface DataDirectoryMarker {
   readonly format: number;
   /** Absent until the member is first started with a version that records it. */
   readonly identity?: Identity | undefined;
@@ -29,7 +29,7 @@ export interface Marker {
  * Returns undefined if the directory has no marker. Throws a RosterError if the marker is corrupt or from a newer
  * version.
  */
-export function readMarker(path: string): Marker | undefined {
+export function readMarker(path: string): DataDirectoryMarker | undefined {
   let text: string;
   try {
     text = fs.readFileSync(path, 'utf8');
@@ -48,7 +48,10 @@ export function readMarker(path: string): Marker | undefined {
 }
 
 /** The marker is durable when this returns. */
-export function writeMarker(path: string, { format, identity, completeAt, hasInitialRetention }: Marker): void {
+export function writeMarker(
+  path: string,
+  { format, identity, completeAt, hasInitialRetention }: DataDirectoryMarker,
+): void {
   const content = {
     format,
     'cluster-id': identity?.clusterId.toString(16),
@@ -76,7 +79,7 @@ export function syncDirectory(path: string): void {
   }
 }
 
-function parseMarker(text: string): Marker | undefined {
+function parseMarker(text: string): DataDirectoryMarker | undefined {
   try {
     const value = JSON.parse(text) as Record<string, unknown> | null;
     const readPositiveInteger = (name: string) => {

@@ -27,10 +27,10 @@ import { type LogEntries, type LogHead, readLogEntries, readLogHead } from './lo
 import type { EtcdMember } from './other-members.ts';
 import { type ReplayCounts, replayV3 } from './replay.ts';
 import { resolveReceivedDatabasePath } from './snap-files.ts';
-import { type AddedV2Keys, addV2Keys, bumpRevision, checkV2Store, type V2Options } from './v2-keys.ts';
+import { type AddedV2Keys, addV2Keys, bumpRevision, checkV2Store, type V2DropOptions } from './v2-keys.ts';
 import type { ExactVersion } from './version.ts';
 
-export interface BuildOptions extends V2Options {
+export interface BuildOptions extends V2DropOptions {
   readonly source: { readonly wal: string; readonly snap: string };
   /** See --etcd-version. */
   readonly etcdVersion?: ExactVersion | undefined;
@@ -142,7 +142,7 @@ async function buildDataDir(
 async function addState(
   backend: LmdbBackend,
   source: EtcdSource,
-  options: V2Options,
+  options: V2DropOptions,
 ): Promise<StateSummary & { index: number }> {
   const { file, log, cluster, member } = source;
   const { v2 } = cluster;

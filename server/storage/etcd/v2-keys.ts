@@ -18,7 +18,7 @@ import type { V2Leaf, V2Store } from './v2-store.ts';
 const LISTED_NAMES_MAX = 10;
 
 /** The operator's consent to drop v2 data. See the `roster convert` flags. */
-export interface V2Options {
+export interface V2DropOptions {
   readonly dropV2Auth?: boolean;
   readonly dropV2Conflicts?: boolean;
   readonly dropV2Keys?: boolean;
@@ -32,7 +32,7 @@ export interface AddedV2Keys {
 }
 
 /** Throws a RosterError if the v2 store has state that Roster cannot reproduce. */
-export function checkV2Store(v2: V2Store, options: V2Options): void {
+export function checkV2Store(v2: V2Store, options: V2DropOptions): void {
   const users = [...v2.list('/2/users').keys()].map(byteStringToUtf8);
   const enabled = v2.list('/2').get('enabled') === 'true';
   if ((enabled || users.length > 0) && options.dropV2Auth !== true) {
@@ -56,7 +56,7 @@ export function bumpRevision(backend: Backend, revision: number): void {
 }
 
 /** Throws a RosterError if some keys cannot be added, unless the options allow dropping them. */
-export async function addV2Keys(machine: StateMachine, v2: V2Store, options: V2Options): Promise<AddedV2Keys> {
+export async function addV2Keys(machine: StateMachine, v2: V2Store, options: V2DropOptions): Promise<AddedV2Keys> {
   const v2Missing: string[] = [];
   let v2Keys = 0;
   const nowMs = Date.now();

@@ -4,7 +4,7 @@
  */
 
 import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
-import { type Generation, Overlay, type Row } from '../../../core/mvcc/overlay.ts';
+import { Overlay, type PendingRow, type WriteGeneration } from '../../../core/mvcc/overlay.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { type BorrowedRow, toBorrowedRow } from '../../../core/util/borrowed-row.ts';
 import { BTree } from '../../../core/util/btree.ts';
@@ -26,7 +26,7 @@ export class MemoryDisk {
   }
 
   /** Writes one generation atomically. */
-  write(generation: Generation): void {
+  write(generation: WriteGeneration): void {
     for (const bucket of BUCKETS) {
       const tree = this.rows[bucket];
       generation.rows[bucket].scan('', undefined, (key, row) => {
@@ -60,7 +60,7 @@ class MemoryView implements BackendView {
   }
 
   /** Called with a row's old value before it changes; `row` is null if the row is being created. */
-  preserve(bucket: Bucket, key: ByteString, row: Row): void {
+  preserve(bucket: Bucket, key: ByteString, row: PendingRow): void {
     if (this.#oldRows.get(bucket, key) === undefined) this.#oldRows.set(bucket, key, row);
   }
 

@@ -6,7 +6,7 @@ import { createReadStream } from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
-import { Author } from '../../../core/wire/history.ts';
+import { AuthorRecord } from '../../../core/wire/history.ts';
 import { Event } from '../../../core/wire/messages.ts';
 import { counter, type Decoded, message, repeated, revision, sub } from '../../../core/wire/schema.ts';
 import { listBackupFiles } from './backup-directory.ts';
@@ -20,7 +20,7 @@ export const ArchivedChanges = message('roster.ArchivedChanges', {
   revision: revision(2),
   events: repeated(sub(3, () => Event)),
   /** Absent if unknown. */
-  author: sub(4, () => Author),
+  author: sub(4, () => AuthorRecord),
 });
 export type ArchivedChanges = Decoded<typeof ArchivedChanges>;
 

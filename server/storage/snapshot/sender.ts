@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
-import { BboltWriter, encodeMetaPages, type Layout, PAGE_BYTES } from '../bbolt/writer.ts';
+import { BboltWriter, encodeMetaPages, PAGE_BYTES, type PageLayout } from '../bbolt/writer.ts';
 import { SnapshotFacts } from './format.ts';
 import { writeState } from './to-etcd.ts';
 
@@ -23,7 +23,7 @@ export interface Blob {
   readonly remainingBytes: number;
 }
 
-export class SnapshotSender {
+export class SnapshotStreamer {
   readonly #reader: ViewReader;
   readonly #facts: SnapshotFacts;
   readonly #hash = createHash('sha256');
@@ -32,7 +32,7 @@ export class SnapshotSender {
   #start = 0;
   #end = 0;
   /** Lays out the state: first to measure it, then to write it. */
-  #steps: Generator<void, Layout>;
+  #steps: Generator<void, PageLayout>;
   #remainingBytes = 0;
   #state: 'measuring' | 'cutting' | 'hashed' = 'measuring';
 

@@ -14,7 +14,7 @@ import { type ByteString, EMPTY_BYTES, fromByteString, prefixEnd, toByteString }
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { AlarmMember, Member } from '../../../core/wire/messages.ts';
 import { StoredAlarm } from '../../../core/wire/stored.ts';
-import type { BboltWriter, Layout } from '../bbolt/writer.ts';
+import type { BboltWriter, PageLayout } from '../bbolt/writer.ts';
 import { SnapshotFacts } from './format.ts';
 import { AUTH_PREFIX, FACTS_KEY, isReservedPair, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
 
@@ -30,7 +30,7 @@ type RowVisitor = (key: ByteString, value: Uint8Array) => void;
 type Row = [key: ByteString, value: Uint8Array];
 
 /** Writes all of `state` to `writer`, yielding after each slice. Identical states produce identical rows. */
-export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: BboltWriter): Generator<void, Layout> {
+export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: BboltWriter): Generator<void, PageLayout> {
   const copyRow: RowVisitor = (key, value) => writer.add(key, value);
   writer.begin('alarm');
   yield* writeSortedBucket(state, 'alarm', writer, toAlarmRow);

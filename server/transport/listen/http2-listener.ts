@@ -42,7 +42,7 @@ export const LISTENER_DEFAULTS: ListenerLimits = Object.freeze({
   closeGraceMs: 5_000,
 });
 
-export interface ListenerOptions {
+export interface Http2ListenerOptions {
   /** If set, the port accepts TLS only. The listener selects the protocol by ALPN. */
   readonly tls?: Tls | undefined;
   /** TLS only: called when a client is rejected. */
@@ -60,7 +60,7 @@ export interface ListenerOptions {
   readonly onEnd?: (remote: string, end: ConnectionEnd) => void;
 }
 
-export interface Listener {
+export interface Http2Listener {
   /**
    * The underlying server. If it is not listening, connections accepted elsewhere can be passed to it as 'connection'
    * events.
@@ -81,12 +81,12 @@ export interface Listener {
   readonly bytes: { readonly received: number; readonly sent: number };
 }
 
-export function createListener(options: ListenerOptions): Listener {
+export function createListener(options: Http2ListenerOptions): Http2Listener {
   return new PortListener(options);
 }
 
-class PortListener implements Listener {
-  readonly #options: ListenerOptions;
+class PortListener implements Http2Listener {
+  readonly #options: Http2ListenerOptions;
   readonly #limits: ListenerLimits;
   readonly server: Server;
   readonly #sockets = new Set<Socket>();
@@ -96,7 +96,7 @@ class PortListener implements Listener {
   #receivedBytes = 0;
   #sentBytes = 0;
 
-  constructor(options: ListenerOptions) {
+  constructor(options: Http2ListenerOptions) {
     this.#options = options;
     this.#limits = { ...LISTENER_DEFAULTS, ...options.limits };
     if (options.tls === undefined) {

@@ -10,7 +10,7 @@ import { toAddressBytes, unmapAddress } from './ip-address.ts';
 export const HOST_LOOKUPS_MAX = 32;
 export const LOOKUP_TIMEOUT_MS = 5000;
 
-export interface Resolver {
+interface Resolver {
   /** Forward lookup. Rejects if the name has no addresses. */
   lookupHost(name: string): Promise<readonly string[]>;
   /** Reverse lookup. Rejects if the address has no names. */

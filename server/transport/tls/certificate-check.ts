@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, type DetailedPeerCertificate, type PeerCertificate, type TLSSocket } from 'node:tls';
 import { allowsPurpose } from '../../../lib/tls/trust-anchors.ts';
-import type { TlsSettings } from './policy.ts';
+import type { TlsVerifySettings } from './policy.ts';
 
 /** Maximum chain depth checked for revocation. Real chains are shorter. */
 const CHAIN_LENGTH_MAX = 16;
@@ -16,7 +16,7 @@ const CHAIN_LENGTH_MAX = 16;
  */
 export function readClientCertificate(
   socket: TLSSocket,
-  { policy, credentials }: TlsSettings,
+  { policy, credentials }: TlsVerifySettings,
 ): PeerCertificate | undefined {
   return policy.demandCertificate ? socket.getPeerCertificate(credentials.revoked !== undefined) : undefined;
 }
@@ -25,7 +25,7 @@ export function readClientCertificate(
 export function checkClientCertificate(
   socket: TLSSocket,
   certificate: PeerCertificate | undefined,
-  tls: TlsSettings,
+  tls: TlsVerifySettings,
 ): string | undefined {
   if (!tls.policy.demandCertificate) return undefined;
   // Without a client certificate, Node returns an empty object.
@@ -37,7 +37,7 @@ export function checkClientCertificate(
 }
 
 /** Whether the CA file lists the client's own certificate, which a Node.js server accepts only if it is self-signed. */
-function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: TlsSettings): boolean {
+function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: TlsVerifySettings): boolean {
   const certificate = new X509Certificate(raw);
   const isCurrent = Date.parse(certificate.validFrom) <= Date.now() && Date.now() <= Date.parse(certificate.validTo);
   return ca.includes(certificate.toString()) && isCurrent && allowsPurpose(certificate, 'client');
@@ -47,7 +47,7 @@ function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: TlsSet
 export function checkServerCertificate(
   host: string,
   certificate: PeerCertificate,
-  tls: TlsSettings,
+  tls: TlsVerifySettings,
 ): Error | undefined {
   const identityError = checkServerIdentity(host, certificate);
   if (identityError !== undefined) return identityError;
@@ -77,7 +77,7 @@ function describeChainError(code: string, certificate: PeerCertificate): string 
   }
 }
 
-function checkRevocation(certificate: DetailedPeerCertificate, tls: TlsSettings): string | undefined {
+function checkRevocation(certificate: DetailedPeerCertificate, tls: TlsVerifySettings): string | undefined {
   const { revoked } = tls.credentials;
   if (revoked === undefined) return undefined;
   let current: DetailedPeerCertificate | undefined = certificate;
@@ -94,7 +94,7 @@ function checkRevocation(certificate: DetailedPeerCertificate, tls: TlsSettings)
  * Enforces etcd's --peer-cert-allowed-* and --client-cert-allowed-hostname flags. They apply in both directions, so a
  * dialed member also needs an allowed name.
  */
-function checkAllowedNames(certificate: PeerCertificate, { policy }: TlsSettings): string | undefined {
+function checkAllowedNames(certificate: PeerCertificate, { policy }: TlsVerifySettings): string | undefined {
   const { allowedCn, allowedHostname } = policy;
   if (allowedCn.length === 0 && allowedHostname.length === 0) return undefined;
   const { CN } = (certificate.subject ?? {}) as { CN?: string | string[] };

@@ -9,7 +9,7 @@ import { parsePemBlocks } from './pem.ts';
 import { parseRevocations, type Revocations } from './revocation.ts';
 
 /** File paths. An empty string means not configured. */
-export interface TlsPaths {
+export interface TlsCredentialPaths {
   readonly certFile: string;
   readonly keyFile: string;
   /** The client certificate for outgoing connections. If empty, `certFile` is used. */
@@ -25,7 +25,7 @@ export interface CertKeyPair {
   readonly key: string;
 }
 
-export interface Credentials {
+export interface TlsCredentials {
   readonly own?: CertKeyPair;
   readonly dial?: CertKeyPair;
   /** The trusted CAs in PEM format; never empty. If absent, dialed servers are verified against the system CAs. */
@@ -34,7 +34,7 @@ export interface Credentials {
 }
 
 /** Reads all TLS files. Throws a RosterError that includes the file name and the reason. */
-export async function readCredentials(paths: TlsPaths): Promise<Credentials> {
+export async function readCredentials(paths: TlsCredentialPaths): Promise<TlsCredentials> {
   const own = await readCertKeyPair(paths.certFile, paths.keyFile);
   const dial = await readCertKeyPair(paths.dialCertFile, paths.dialKeyFile);
   const ca = await readCaCertificates(paths.caFile);

@@ -5,14 +5,14 @@
 import { X509Certificate } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import type { Logger } from '../../config/log.ts';
-import { type Credentials, readCredentials, type TlsPaths } from './credentials.ts';
+import { readCredentials, type TlsCredentialPaths, type TlsCredentials } from './credentials.ts';
 import type { TlsPolicy } from './policy.ts';
 import { Tls } from './tls.ts';
 
 /** Polling interval. A change takes effect after two to three intervals. */
 export const CHECK_INTERVAL_MS = 500;
 
-export interface TlsFiles {
+export interface WatchedTlsFiles {
   readonly tls: Tls;
   /** Stops checking the files. */
   close(): void;
@@ -20,11 +20,11 @@ export interface TlsFiles {
 
 /** Reads the files. Rejects with a RosterError that names the unusable file. */
 export async function openTlsFiles(
-  paths: TlsPaths,
+  paths: TlsCredentialPaths,
   policy: Partial<TlsPolicy>,
   log: Logger,
   intervalMs: number = CHECK_INTERVAL_MS,
-): Promise<TlsFiles> {
+): Promise<WatchedTlsFiles> {
   const files = [...new Set(Object.values(paths))].filter((path) => path !== '');
   // Computed before reading the files so that a change during the read is detected.
   const seen = await computeSignature(files);
@@ -44,7 +44,7 @@ export async function openTlsFiles(
 class TlsFileWatcher {
   closed = false;
   readonly #tls: Tls;
-  readonly #paths: TlsPaths;
+  readonly #paths: TlsCredentialPaths;
   readonly #files: readonly string[];
   readonly #log: Logger;
   /** Signature of the files when they were last read, whether or not they were valid. */
@@ -53,7 +53,7 @@ class TlsFileWatcher {
   #checking = false;
   #lastLoggedError = '';
 
-  constructor(tls: Tls, paths: TlsPaths, files: readonly string[], log: Logger, seen: string) {
+  constructor(tls: Tls, paths: TlsCredentialPaths, files: readonly string[], log: Logger, seen: string) {
     this.#tls = tls;
     this.#paths = paths;
     this.#files = files;
@@ -106,7 +106,7 @@ async function computeSignature(files: readonly string[]): Promise<string> {
   return (await Promise.all(parts)).join(' ');
 }
 
-function toLogFields({ own, ca }: Credentials): Record<string, unknown> {
+function toLogFields({ own, ca }: TlsCredentials): Record<string, unknown> {
   const certificate = own === undefined ? undefined : new X509Certificate(own.cert);
   return {
     ...(certificate && { serial: certificate.serialNumber, 'valid-to': certificate.validTo }),
@@ -115,7 +115,11 @@ function toLogFields({ own, ca }: Credentials): Record<string, unknown> {
 }
 
 /** Warns if the certificate is expired or not yet valid, or if the revocation list is out of date. */
-function warnAboutValidity({ own, revoked }: Credentials, { certFile, crlFile }: TlsPaths, log: Logger): void {
+function warnAboutValidity(
+  { own, revoked }: TlsCredentials,
+  { certFile, crlFile }: TlsCredentialPaths,
+  log: Logger,
+): void {
   const nowMs = Date.now();
   if (own !== undefined) {
     const { validTo, validFrom } = new X509Certificate(own.cert);

@@ -8,8 +8,8 @@ import { toOpenSslCiphers } from '../../config/cipher-suites.ts';
 import type { Logger } from '../../config/log.ts';
 import { isSecureUrl, resolveRequestTarget } from '../../config/socket-address.ts';
 import type { TlsFlags } from '../../config/tls-flags.ts';
-import type { TlsPaths } from './credentials.ts';
-import { openTlsFiles, type TlsFiles } from './files.ts';
+import type { TlsCredentialPaths } from './credentials.ts';
+import { openTlsFiles, type WatchedTlsFiles } from './files.ts';
 import type { TlsPolicy } from './policy.ts';
 import { ensureSelfSignedFiles } from './self-signed.ts';
 import type { Tls } from './tls.ts';
@@ -52,7 +52,7 @@ async function openEndpointTls(
   flags: MemberTlsFlags,
   prefix: '' | 'peer-',
   log: Logger,
-): Promise<TlsFiles | undefined> {
+): Promise<WatchedTlsFiles | undefined> {
   const paths = pathsFromFlags(flags, prefix);
   const urls = flags[prefix === '' ? 'listen-client-urls' : 'listen-peer-urls'];
   const secure = urls.some(isSecureUrl);
@@ -67,7 +67,7 @@ async function openEndpointTls(
   return openTlsFiles(paths, policyFromFlags(flags, prefix), log);
 }
 
-function pathsFromFlags(flags: MemberTlsFlags, prefix: '' | 'peer-'): TlsPaths {
+function pathsFromFlags(flags: MemberTlsFlags, prefix: '' | 'peer-'): TlsCredentialPaths {
   return {
     certFile: flags[`${prefix}cert-file`],
     keyFile: flags[`${prefix}key-file`],
@@ -101,7 +101,7 @@ async function ensureAutoTlsFiles(
   prefix: '' | 'peer-',
   urls: readonly string[],
   log: Logger,
-): Promise<Pick<TlsPaths, 'certFile' | 'keyFile'>> {
+): Promise<Pick<TlsCredentialPaths, 'certFile' | 'keyFile'>> {
   const directory = join(flags['data-dir'], 'fixtures', prefix === '' ? 'client' : 'peer');
   const hosts = [...new Set(urls.map((url) => resolveRequestTarget(url, '/').url.hostname.replace(/^\[|\]$/g, '')))];
   const { certFile, keyFile, expiresAt } = await ensureSelfSignedFiles(

@@ -1,5 +1,5 @@
 import type { SecureVersion } from 'node:tls';
-import type { Credentials } from './credentials.ts';
+import type { TlsCredentials } from './credentials.ts';
 
 export interface TlsPolicy {
   /** Clients must present a certificate signed by a trusted CA. */
@@ -22,9 +22,9 @@ export interface TlsPolicy {
 }
 
 /** The policy and credentials used to verify the remote certificate. */
-export interface TlsSettings {
+export interface TlsVerifySettings {
   readonly policy: TlsPolicy;
-  readonly credentials: Credentials;
+  readonly credentials: TlsCredentials;
 }
 
 export const DEFAULT_POLICY: TlsPolicy = Object.freeze({

@@ -6,25 +6,25 @@ import { constants } from 'node:crypto';
 import type { ConnectionOptions, PeerCertificate, TlsOptions } from 'node:tls';
 import { buildTrustOptions } from '../../../lib/tls/trust-anchors.ts';
 import { checkServerCertificate } from './certificate-check.ts';
-import type { Credentials } from './credentials.ts';
+import type { TlsCredentials } from './credentials.ts';
 import { DEFAULT_POLICY, type TlsPolicy } from './policy.ts';
 import type { RevokedNames } from './revoked-names.ts';
 
 export class Tls {
   readonly policy: TlsPolicy;
-  #credentials: Credentials;
+  #credentials: TlsCredentials;
   readonly #listeners = new Set<() => void>();
   /** The reason the changed files could not be loaded, or undefined if the current files are in use. */
   reloadError: string | undefined;
   /** The cluster's revocations. Set for a member's client listeners before they accept connections. */
   revokedNames: RevokedNames | undefined;
 
-  constructor(policy: Partial<TlsPolicy>, credentials: Credentials) {
+  constructor(policy: Partial<TlsPolicy>, credentials: TlsCredentials) {
     this.policy = { ...DEFAULT_POLICY, ...policy };
     this.#credentials = credentials;
   }
 
-  get credentials(): Credentials {
+  get credentials(): TlsCredentials {
     return this.#credentials;
   }
 
@@ -32,7 +32,7 @@ export class Tls {
    * Replaces the credentials for new connections. Open connections are unaffected, and handshakes in progress finish
    * with the old credentials.
    */
-  replace(credentials: Credentials): void {
+  replace(credentials: TlsCredentials): void {
     this.#credentials = credentials;
     for (const listener of this.#listeners) listener();
   }

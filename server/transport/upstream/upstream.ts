@@ -13,7 +13,7 @@ import {
 } from '../../../client/transport/endpoint.ts';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 import { ResponseBudget } from '../../../client/transport/grpc/response-budget.ts';
-import { PersistentStream, type StreamOwner } from '../../../client/transport/persistent-stream.ts';
+import { PersistentStream, type PersistentStreamOwner } from '../../../client/transport/persistent-stream.ts';
 import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { ClientRpc } from '../../../core/rpc/rpc.ts';
@@ -90,7 +90,7 @@ export class Upstream {
   /** Creates a stream that reconnects after failures until its owner stops it. */
   openPersistentStream<Req extends object, Res extends object>(
     method: ClientRpc<Req, Res>,
-    owner: StreamOwner<Res>,
+    owner: PersistentStreamOwner<Res>,
     options: StreamOptions,
   ): PersistentStream<Req, Res> {
     return new PersistentStream(this.#endpoints, method, owner, options);

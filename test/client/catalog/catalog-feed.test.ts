@@ -7,7 +7,7 @@ import type { WatchItem } from '../../../client/kv/api.ts';
 import type { KeyCalls } from '../../../client/kv/key-calls.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../confd/services/service-reader.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
@@ -524,7 +524,7 @@ async function startRenderer(client: Client) {
   for (const service of [name, ALL_SERVICES]) catalog.request(service);
   await catalog.load(new AbortController().signal);
   const render = ([file, text]: readonly [string, string]) => {
-    const keys = new Reader(new KeyTree(), '', []);
+    const keys = new TrackingReader(new KeyTree(), '', []);
     const services = new ServiceReader(catalog, keys, true);
     const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(), services };
     return compileTemplate(file, Buffer.from(text.replaceAll('NAME', name)))

@@ -10,7 +10,7 @@ import { Client, connect } from '../../../client/index.ts';
 import { forgetInstances } from '../../../client/registration/forget.ts';
 import { runWriterRound } from '../../../client/registration/prune-writers.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import { formatWriterPrefix, HOLDS_PREFIX, MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { startAgent } from '../../../registrator/agent/agent.ts';
@@ -113,7 +113,8 @@ describe.each([
       await Promise.all([catalog.close(), mirror.close()]);
     };
     cleanups.push(close);
-    const listKeys = (includeHeld: boolean) => new Reader(mirror.tree, '', [scope]).withHeld(includeHeld).list(scope);
+    const listKeys = (includeHeld: boolean) =>
+      new TrackingReader(mirror.tree, '', [scope]).withHeld(includeHeld).list(scope);
     const listFromTemplate = () =>
       listKeys(true)
         .map((id) => (listKeys(false).includes(id) ? id : `${id}*`))
@@ -261,7 +262,7 @@ describe.each([
     const lease = await client.keepLease(2);
     for (const key of keys) await client.put(key, `127.0.0.1:${port}`, { lease: lease.id });
     readers.mirror.setScopes(scopes);
-    const visible = () => keys.filter((key) => new Reader(readers.mirror.tree, '', scopes).exists(key));
+    const visible = () => keys.filter((key) => new TrackingReader(readers.mirror.tree, '', scopes).exists(key));
     await poll(visible).toEqual(keys);
     cut();
     await poll(async () => (await client.getPrefix(`/catalog/${name}/`)).kvs).toEqual([]);

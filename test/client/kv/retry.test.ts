@@ -9,7 +9,7 @@ import { withRetries } from '../../../ctl/commands/migrate/retry.ts';
 import { retry } from '../../../lib/async/retry.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
-import { Registry, type RegistryOptions } from '../../../server/member/discovery/registry.ts';
+import { DiscoveryRegistry, type RegistryOptions } from '../../../server/member/discovery/registry.ts';
 
 type Call = () => Promise<void>;
 
@@ -47,7 +47,7 @@ function discover(beforeRequest: Call): Promise<string> {
   const upstream = { call } as unknown as RegistryOptions['upstream'];
   const log = pino({ enabled: false });
   const options = { upstream, token: 't', user: '', password: '', requestTimeoutMs: 1_000, log };
-  return new Registry(options).join({ id: 1n, urls }, signal);
+  return new DiscoveryRegistry(options).join({ id: 1n, urls }, signal);
 }
 
 describe('retry', () => {

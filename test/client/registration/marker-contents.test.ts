@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import {
   type MarkedInstance,
   MarkerContents,
-  type RecordContent,
+  type RegistrationContent,
 } from '../../../client/registration/marker-contents.ts';
 import { scaleRuns } from '../../support/tier.ts';
 
@@ -34,7 +34,7 @@ it('matches a full recomputation after any edits, and lists exactly the changed 
     const instances = new Map<string, MarkedInstance>();
     const contents = new MarkerContents();
     const partial = new MarkerContents();
-    let stored = new Map<string, { content: RecordContent }>();
+    let stored = new Map<string, { content: RegistrationContent }>();
     for (const batch of all) {
       for (const [name, fields] of batch) {
         if (fields === undefined) instances.delete(name);

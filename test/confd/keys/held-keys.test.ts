@@ -3,7 +3,7 @@ import { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
 import { HeldKeys } from '../../../confd/keys/held-keys.ts';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { StoredKeys } from '../../../confd/keys/stored-keys.ts';
+import { BackingKeys } from '../../../confd/keys/stored-keys.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
@@ -11,7 +11,7 @@ import { collectCatalog, type SavedCatalog, type StreamedCatalog } from '../../.
 
 it('marks every instance in a directory as unproven when a restore brings it back', async () => {
   const [tree, tracker] = [new KeyTree(), new FreshnessTracker()];
-  const stored = new StoredKeys(tree);
+  const stored = new BackingKeys(tree);
   const saved: SavedCatalog[] = [];
   const storage = {
     load: async () => undefined,

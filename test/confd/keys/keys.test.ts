@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DependencyIndex } from '../../../confd/keys/dependency-index.ts';
-import { type Change, isCleanKey, KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { isCleanKey, KeyTree, type TreeChange } from '../../../confd/keys/key-tree.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import {
   findRangesForScope,
   inScope,
@@ -55,7 +55,7 @@ function createNaiveReader(model: ReadonlyMap<string, string>, prefix: string, s
 }
 
 /** Runs every query that a template can make and serializes the results. */
-function runQueries(source: ReturnType<typeof createNaiveReader> | Reader, name: string, text: string): string {
+function runQueries(source: ReturnType<typeof createNaiveReader> | TrackingReader, name: string, text: string): string {
   return JSON.stringify([
     source.value(name),
     source.glob(text),
@@ -94,7 +94,7 @@ describe('the key tree', () => {
           for (const operation of writes) apply(tree, model, operation);
           const scopes = subpaths.map((part) => normalizePath(`${prefix}/${part}`));
           expect(tree.size).toBe(model.size);
-          expect(runQueries(new Reader(tree, prefix, scopes), name, text)).toBe(
+          expect(runQueries(new TrackingReader(tree, prefix, scopes), name, text)).toBe(
             runQueries(createNaiveReader(model, prefix, scopes), name, text),
           );
         },
@@ -117,12 +117,12 @@ describe('the key tree', () => {
           const model = new Map<string, string>();
           for (const operation of writes) apply(tree, model, operation);
           const scopes = subpaths.map((part) => normalizePath(`${prefix}/${part}`));
-          const reader = new Reader(tree, prefix, scopes);
+          const reader = new TrackingReader(tree, prefix, scopes);
           const before = runQueries(reader, name, text);
           const index = new DependencyIndex<string>();
           index.set('it', reader.reads);
           const change = apply(tree, model, last);
-          const after = runQueries(new Reader(tree, prefix, scopes), name, text);
+          const after = runQueries(new TrackingReader(tree, prefix, scopes), name, text);
           const found = new Set<string>();
           if (change !== undefined) index.collectAffectedReaders(change, found);
           if (before !== after) expect(found).toContain('it');
@@ -135,13 +135,13 @@ describe('the key tree', () => {
   it('does not report readers that a write does not affect', () => {
     const tree = new KeyTree();
     for (const name of ['/web/a', '/web/b/1', '/db/a']) tree.set(name, 'x');
-    const reader = new Reader(tree, '', ['']);
+    const reader = new TrackingReader(tree, '', ['']);
     reader.glob('/web/*');
     reader.list('/web');
     reader.value('/db/a');
     const index = new DependencyIndex<string>();
     index.set('it', reader.reads);
-    const affectsReader = (change: Change | undefined) => {
+    const affectsReader = (change: TreeChange | undefined) => {
       const found = new Set<string>();
       if (change !== undefined) index.collectAffectedReaders(change, found);
       return found.size > 0;
@@ -167,7 +167,7 @@ describe('the key tree', () => {
     const tree = new KeyTree();
     expect(tree.set('/a', Uint8Array.of(0xff))).toBeDefined();
     expect(tree.set('/a', Uint8Array.of(0xff))).toBeUndefined();
-    const value = new Reader(tree, '', ['']).value('/a');
+    const value = new TrackingReader(tree, '', ['']).value('/a');
     expect(textToBytes(value!)).toEqual(Buffer.of(0xff));
   });
 });

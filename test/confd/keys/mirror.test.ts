@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { DEFAULT_PAGE_SIZE } from '../../../client/kv/pages.ts';
-import type { Change } from '../../../confd/keys/key-tree.ts';
+import type { TreeChange } from '../../../confd/keys/key-tree.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
@@ -13,7 +13,7 @@ describe('Mirror with a real store', () => {
   let client: Client;
   let network: StallingClient;
   let mirror: Mirror;
-  const seen: Change[] = [];
+  const seen: TreeChange[] = [];
   const neverAborted = new AbortController().signal;
 
   beforeAll(async () => {

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { summarizeReads } from '../../../confd/keys/reads-summary.ts';
 
 describe("the summary of a template's reads", () => {
   const tree = new KeyTree();
   for (const key of ['/config/a', '/config/b', '/services/geo/1', '/services/geo/2']) tree.set(key, 'x');
-  const recordReads = (use: (reader: Reader) => void) => {
-    const reader = new Reader(tree, '', ['']);
+  const recordReads = (use: (reader: TrackingReader) => void) => {
+    const reader = new TrackingReader(tree, '', ['']);
     use(reader);
     return reader.reads;
   };

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Timing } from '../../../confd/render/reload-group.ts';
+import type { ReloadTiming } from '../../../confd/render/reload-group.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { PutRequest } from '../../../core/wire/messages.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
@@ -17,7 +17,7 @@ describe('change batching', () => {
     );
   }
 
-  async function start(timing: Partial<Timing>): Promise<void> {
+  async function start(timing: Partial<ReloadTiming>): Promise<void> {
     await fixture.put({ '/a': '0', '/z': '0' });
     await new Promise<void>((onReady) => void fixture.start({ timing, onReady }));
   }

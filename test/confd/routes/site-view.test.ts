@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { toSiteView } from '../../../confd/routes/site-view.ts';
 import { parseRegistration } from '../../../model/holds/catalog-state.ts';
-import type { Registration } from '../../../model/holds/tracked-instance.ts';
+import type { StoredRegistration } from '../../../model/holds/tracked-instance.ts';
 import { collectClaims, declaresRoutes, type ServiceClaims } from '../../../model/routes/claims.ts';
 import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
 import { arrangeSites } from '../../../model/routes/sites.ts';
@@ -24,7 +24,7 @@ it('reuses a view only while it equals one that is built from scratch', () => {
     for (const [revision, { name, port, routes, certificate }] of changes.entries()) {
       const value = JSON.stringify({ ip: '10.0.0.1', port, routes });
       const stored = { value, lease: '0', created: revision, modified: revision };
-      const { instance } = parseRegistration({ prefix: '/catalog/', name, id: '1' }, stored) as Registration;
+      const { instance } = parseRegistration({ prefix: '/catalog/', name, id: '1' }, stored) as StoredRegistration;
       claims.set(name, collectClaims(name, [instance].filter(declaresRoutes), DEFAULT_POLICY));
       for (const site of arrangeSites(buildRouteTable(claims.values(), DEFAULT_POLICY), DEFAULT_POLICY).sites) {
         const view = toSiteView(site, () => certificate);

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../confd/services/service-reader.ts';
 import { NameCache } from '../../../confd/templates/name-lookups.ts';
@@ -33,7 +33,7 @@ const TEMPLATES = [
 /** Also returns what the renderer would report about held and unusable instances. */
 function render(catalog: ServiceCatalog, includeHeld: boolean): unknown[] {
   return TEMPLATES.map((template) => {
-    const keys = new Reader(new KeyTree(), '', []);
+    const keys = new TrackingReader(new KeyTree(), '', []);
     const services = new ServiceReader(catalog, keys, includeHeld);
     const output = template.render(keys, { names: new NameCache(), now: new Date(0), services, routes: services });
     return [output.toString(), services.held, services.unusable];

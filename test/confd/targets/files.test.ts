@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readSettings } from '../../../confd/cli/settings.ts';
 import { formatUsage } from '../../../confd/cli/settings-table.ts';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { ConcurrencyLimiter } from '../../../confd/render/slots.ts';
 import { loadResources } from '../../../confd/resources/conf-directory.ts';
 import { ResourceError } from '../../../confd/resources/template-resource.ts';
@@ -287,7 +287,7 @@ describe('template resources', () => {
 describe('partials', () => {
   const render = (template: Awaited<ReturnType<TemplateCache['load']>>) =>
     template
-      .render(new Reader(new KeyTree(), '', ['']), {
+      .render(new TrackingReader(new KeyTree(), '', ['']), {
         names: { addresses: () => [], services: () => [] },
         now: new Date(0),
       })
@@ -334,7 +334,7 @@ describe('Go template includes', () => {
     tree.set('/a/b', '1');
     const names = { addresses: () => [], services: () => [] };
     const template = await cache.load(join(directory, 'main.tmpl'));
-    return template.render(new Reader(tree, '', ['']), { names, now: new Date(0) }).toString();
+    return template.render(new TrackingReader(tree, '', ['']), { names, now: new Date(0) }).toString();
   };
 
   it('receive their argument as dot, can be nested, and are recompiled when they change', async () => {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import type { CatalogEntry, CatalogSource } from '../../../confd/templates/sources/catalog.ts';
-import type { ServiceInstance, ServiceQuery } from '../../../confd/templates/sources/services.ts';
+import type { InstanceView, ServiceQuery } from '../../../confd/templates/sources/services.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
 
 const KEYS = {
@@ -14,7 +14,7 @@ const KEYS = {
   '/none': '{"services":null,"service":{"name":"n"}}',
 };
 
-function instance(id: string, fields: Partial<ServiceInstance>): ServiceInstance {
+function instance(id: string, fields: Partial<InstanceView>): InstanceView {
   const address = { ip: '10.0.0.1', port: 80, protocol: 'tcp', endpoint: '10.0.0.1:80' };
   const health = { state: 'up', status: 'passing', held: false };
   const entry = { readService: () => ({ Address: address.ip }) } as CatalogEntry;
@@ -52,7 +52,7 @@ function render(file: string, text: string, queries: ServiceQuery[] = [], instan
   };
   const context = { names: { addresses: () => [], services: () => [] }, now: new Date(1_700_000_000_000), services };
   return compileTemplate(file, Buffer.from(text))
-    .render(new Reader(tree, '', ['']), context)
+    .render(new TrackingReader(tree, '', ['']), context)
     .toString();
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import type { Engine } from '../../../confd/templates/engine-choice.ts';
 import { TemplateError } from '../../../confd/templates/handlebars.ts';
 import { type CompiledTemplate, compileTemplate } from '../../../confd/templates/template-engine.ts';
@@ -16,7 +16,7 @@ tree.set('/latin1', Buffer.from('gr\xfc\xdfe', 'latin1'));
 const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
 
 function render(template: CompiledTemplate): string {
-  return template.render(new Reader(tree, '', ['']), context).toString('latin1');
+  return template.render(new TrackingReader(tree, '', ['']), context).toString('latin1');
 }
 
 function run(text: string, name = 'x.tmpl', engine?: Engine): { engine: Engine; output: string } {

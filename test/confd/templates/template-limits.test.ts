@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { chooseEngine } from '../../../confd/templates/engine-choice.ts';
 import { Template, TemplateError } from '../../../confd/templates/handlebars.ts';
 import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../../lib/go-template/budget.ts';
@@ -11,7 +11,10 @@ function render(text: string, servers = 0): string {
   tree.set('/a', 'a');
   for (let i = 0; i < servers; i++) tree.set(`/web/${i}`, '10.0.0.1');
   const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
-  return new Template('t', text, { again: '{{> again}}{{> again}}' }).render(new Reader(tree, '', ['']), context);
+  return new Template('t', text, { again: '{{> again}}{{> again}}' }).render(
+    new TrackingReader(tree, '', ['']),
+    context,
+  );
 }
 
 const STEP_LIMIT_ERROR = `the template exceeded the limit of ${STEPS_MAX} steps`;

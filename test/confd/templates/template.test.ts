@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { Template, TemplateError } from '../../../confd/templates/handlebars.ts';
 import type { RenderInputs } from '../../../confd/templates/render-inputs.ts';
 import { SEQ_MAX } from '../../../confd/templates/text-helpers.ts';
@@ -28,7 +28,7 @@ function render(text: string, prefix = ''): string {
   const tree = new KeyTree();
   for (const [key, value] of Object.entries(keys)) tree.set(key, value);
   tree.set('/config/__proto__', 'proto');
-  return new Template('test.tmpl', text).render(new Reader(tree, prefix, ['']), context);
+  return new Template('test.tmpl', text).render(new TrackingReader(tree, prefix, ['']), context);
 }
 
 /** Template and expected output. */
@@ -207,10 +207,10 @@ describe('Handlebars templates', () => {
     const template = new Template('t', '{{getv "/a"}}');
     const tree = new KeyTree();
     tree.set('/a', '1');
-    expect(template.render(new Reader(tree, '', ['']), context)).toBe('1');
+    expect(template.render(new TrackingReader(tree, '', ['']), context)).toBe('1');
     tree.set('/a', '2');
-    expect(template.render(new Reader(tree, '', ['']), context)).toBe('2');
+    expect(template.render(new TrackingReader(tree, '', ['']), context)).toBe('2');
     tree.delete('/a');
-    expect(() => template.render(new Reader(tree, '', ['']), context)).toThrow(TemplateError);
+    expect(() => template.render(new TrackingReader(tree, '', ['']), context)).toThrow(TemplateError);
   });
 });

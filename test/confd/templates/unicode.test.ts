@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../confd/keys/reader.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
 import { bytesToText } from '../../../lib/text/byte-text.ts';
 
@@ -25,7 +25,7 @@ function render(engine: 'go' | 'handlebars', call: string, value: string): strin
   const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
   const template = `{{${call.replaceAll('VALUE', '(getv "/a")')}}}`;
   return compileTemplate('t', Buffer.from(template), engine)
-    .render(new Reader(tree, '', ['']), context)
+    .render(new TrackingReader(tree, '', ['']), context)
     .toString();
 }
 

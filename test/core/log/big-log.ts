@@ -14,7 +14,7 @@ import {
 import { type RecoveryResult, recover } from '../../../core/log/recover.ts';
 import { loadSegment, readFrame } from '../../../core/log/scan.ts';
 import { Prng } from '../../../core/util/prng.ts';
-import type { Entry } from '../../../core/wire/stored.ts';
+import type { LogEntry } from '../../../core/wire/stored.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
 import { append, close, entry, open, runToCompletion } from './harness.ts';
 
@@ -83,7 +83,7 @@ export class MultiSegmentLog {
         disk.settle();
         starts.unshift(starts[0]!);
       }
-      const items: Entry[] = [];
+      const items: LogEntry[] = [];
       // A third of the records are small.
       const [countMax, bytesMax] = random.int(3) === 0 ? [1, 100] : [8, 3000];
       for (let count = 1 + random.int(countMax); count > 0; count--)

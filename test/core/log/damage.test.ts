@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import type { Entry } from '../../../core/wire/stored.ts';
+import type { LogEntry } from '../../../core/wire/stored.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
 import { byTier } from '../../support/tier.ts';
 import { append, close, entry, open, runRecovery } from './harness.ts';
@@ -17,7 +17,7 @@ const FRAME_BYTES = 72 + 2 * 24 + 325;
 
 interface Sample {
   readonly disk: MemoryDisk;
-  readonly log: readonly Entry[];
+  readonly log: readonly LogEntry[];
   readonly files: string[];
 }
 
@@ -25,7 +25,7 @@ function createSample(sealed: boolean): Sample {
   const disk = new MemoryDisk({ crc32 });
   const wal = open(disk, { segmentBytes: SEGMENT_BYTES });
   disk.settle();
-  const log: Entry[] = [];
+  const log: LogEntry[] = [];
   while (wal.segmentCount < 3) {
     const added = [entry(log.length + 1, 1, 200), entry(log.length + 2, 1, 125)];
     log.push(...added);

@@ -5,19 +5,19 @@ import type { WalIdentity } from '../../../core/log/format.ts';
 import { createWal, openWal } from '../../../core/log/open.ts';
 import { type EmptyLog, type RecoverOptions, type RecoveryResult, recover } from '../../../core/log/recover.ts';
 import type { Wal, WalOptions } from '../../../core/log/wal.ts';
-import type { Entry, HardState } from '../../../core/wire/stored.ts';
+import type { HardState, LogEntry } from '../../../core/wire/stored.ts';
 import { MemoryDisk, type MemoryDiskOptions } from '../../support/memory-disk.ts';
 
 export const IDENTITY: WalIdentity = { clusterId: 0xc1n, memberId: 0x3en, nonce: 0x0123_4567_89ab_cdefn };
 export const SMALL_SEGMENTS: WalOptions = { segmentBytes: 4096 };
 
-export function entry(index: number, term: number, data: Uint8Array | number = 20): Entry {
+export function entry(index: number, term: number, data: Uint8Array | number = 20): LogEntry {
   const bytes =
     typeof data === 'number' ? new Uint8Array(data).map((_, i) => (index * 31 + term * 7 + i) & 0xff) : data;
   return { index, term, type: 0, data: bytes };
 }
 
-export function entries(from: number, to: number, term: number, dataBytes = 20): Entry[] {
+export function entries(from: number, to: number, term: number, dataBytes = 20): LogEntry[] {
   return Array.from({ length: to - from + 1 }, (_, i) => entry(from + i, term, dataBytes));
 }
 
@@ -74,7 +74,7 @@ export function createEmptyLog(
 }
 
 /** Appends entries and waits for completion. Throws if the log reports an error. */
-export function append(disk: MemoryDisk, wal: Wal, items: readonly Entry[], hardState?: HardState): void {
+export function append(disk: MemoryDisk, wal: Wal, items: readonly LogEntry[], hardState?: HardState): void {
   let outcome: { error: Error | undefined } | undefined;
   wal.append(items, hardState, (error) => {
     outcome = { error };
@@ -95,7 +95,7 @@ export function close(disk: MemoryDisk, wal: Wal): void {
 }
 
 /** Formats entries as strings, so that a failure shows a readable diff. */
-export function formatEntries(items: readonly Entry[]): string[] {
+export function formatEntries(items: readonly LogEntry[]): string[] {
   return items.map(({ index, term, type, data }) => `${index}/${term}/${type}/${Buffer.from(data).toString('hex')}`);
 }
 

@@ -6,7 +6,7 @@ import { expect } from 'vitest';
 import type { RecoveryResult } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import type { Prng } from '../../../core/util/prng.ts';
-import type { Entry, HardState } from '../../../core/wire/stored.ts';
+import type { HardState, LogEntry } from '../../../core/wire/stored.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
 import { entry, expectRecovered, formatEntries, makeHardState, open } from './harness.ts';
 
@@ -14,11 +14,11 @@ interface State {
   readonly baseIndex: number;
   readonly baseTerm: number;
   /** Entries from baseIndex + 1 onward, including released entries. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly LogEntry[];
   readonly hardState: HardState;
 }
 
-function isSameEntry(a: Entry, b: Entry): boolean {
+function isSameEntry(a: LogEntry, b: LogEntry): boolean {
   return a.index === b.index && a.term === b.term && a.type === b.type && Buffer.compare(a.data, b.data) === 0;
 }
 

@@ -15,7 +15,7 @@ import { openWal } from '../../../core/log/open.ts';
 import { recover } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
-import type { Entry, HardState } from '../../../core/wire/stored.ts';
+import type { HardState, LogEntry } from '../../../core/wire/stored.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
 import {
   ALL_SURVIVE,
@@ -48,7 +48,7 @@ function writeLog(count: number): { disk: MemoryDisk; wal: Wal } {
 const frameOffset = (frame: number) => SEGMENT_HEADER_BYTES + (frame - 1) * FRAME_BYTES;
 
 interface FrameSpec {
-  items?: Entry[];
+  items?: LogEntry[];
   hardState?: HardState;
   prev?: readonly [number, number];
   kind?: FrameKind;
@@ -543,7 +543,7 @@ describe('inconsistencies', () => {
       { items: [entry(5, 2)], prev: [3, 2] },
       { items: [entry(4, 1)], prev: [3, 2] },
       { items: [entry(4, 2), entry(3, 2), entry(5, 2)], prev: [3, 2] },
-    ] satisfies { items: Entry[]; prev: [number, number] }[]) {
+    ] satisfies { items: LogEntry[]; prev: [number, number] }[]) {
       const disk = buildLog([first, second]);
       expect(expectDamaged(disk), JSON.stringify(second)).toMatchObject({
         reason: 'inconsistent',

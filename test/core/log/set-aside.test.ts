@@ -6,9 +6,9 @@ import { describe, expect, it } from 'vitest';
 import { isRefillable } from '../../../core/log/damage.ts';
 import { FrameKind, formatSegmentName, SEGMENT_HEADER_BYTES } from '../../../core/log/format.ts';
 import { DAMAGED_LOGS_MAX, type NewLog, quarantineLog, readIdentity } from '../../../core/log/set-aside.ts';
-import { MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
-import type { Entry } from '../../../core/wire/stored.ts';
+import type { LogEntry } from '../../../core/wire/stored.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
 import { raftConfig } from '../raft/cluster.ts';
 import { enumerateCrashStates } from './crash-states.ts';
@@ -155,7 +155,7 @@ describe('the refill mark', () => {
     const disk = createDamagedLog();
     setLogAside(disk);
     let wal = open(disk, SMALL_SEGMENTS);
-    const items: Entry[] = [];
+    const items: LogEntry[] = [];
     // Append enough entries to release the first segment. Some appends include a hard state, but none sets the mark.
     for (let index = 8; index < 100; index++) {
       items.push(entry(index, 4));
@@ -192,7 +192,7 @@ describe('the refill mark', () => {
     });
     const wal = open(disk, SMALL_SEGMENTS);
     // Entry 8 is the fence. The leader first sends it, then reports that it is committed.
-    const message = { ...newMessage(MessageType.values.APPEND, 3n, 5), from: 1n, index: 7, log_term: 3 };
+    const message = { ...newMessage(RaftMessageType.values.APPEND, 3n, 5), from: 1n, index: 7, log_term: 3 };
     raft.step({ ...message, entries: [entry(8, 5)] });
     raft.step({ ...message, index: 8, log_term: 5, refill: REFILL_ID });
     const ready = raft.ready();

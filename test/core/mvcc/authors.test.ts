@@ -5,7 +5,7 @@ import { AUTHOR_ROW_KEY_RANGE, isAuthorsRow } from '../../../core/mvcc/authors.t
 import { parseRevision } from '../../../core/mvcc/revision.ts';
 import { MvccStore } from '../../../core/mvcc/store.ts';
 import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
-import { type Author, AuthorKind } from '../../../core/wire/history.ts';
+import { AuthorKind, type AuthorRecord } from '../../../core/wire/history.ts';
 import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
 import { scaleRuns } from '../../support/tier.ts';
 import { LeaseMap } from './model.ts';
@@ -37,8 +37,8 @@ class ModelTestRun {
   readonly disk = new MemoryDisk();
   backend = new MemoryBackend((task) => task(), this.disk);
   store = this.#open();
-  authors = new Map<number, Author>();
-  committed = new Map<number, Author>();
+  authors = new Map<number, AuthorRecord>();
+  committed = new Map<number, AuthorRecord>();
   timeMs = 1_700_000_000_000;
 
   #open(): MvccStore {

@@ -28,7 +28,7 @@ function remove(store: MvccStore, key: string): void {
 
 /** Returns all children, read in batches of at most `batchSize`. */
 function listChildren(store: MvccStore, request: Partial<ChildrenRequest>, batchSize = 100): Child[] {
-  const source = { store: () => store, hold: () => () => {} };
+  const source = { store: () => store, pin: () => () => {} };
   const reader = ChildrenReader.open(source, {
     prefix: '',
     delimiter: '/',

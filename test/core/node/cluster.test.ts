@@ -1,6 +1,6 @@
 /** Three-node tests: what clients observe during leader changes, and what survives a restart. */
 import { describe, expect, it } from 'vitest';
-import { MessageType } from '../../../core/raft/messages.ts';
+import { RaftMessageType } from '../../../core/raft/messages.ts';
 import { Cluster } from './cluster.ts';
 import type { Bench } from './harness.ts';
 
@@ -22,7 +22,7 @@ describe('three members', () => {
     leader.put('a', []);
     leader.turn();
     expect(leader.wal.writes).toHaveLength(1);
-    expect(leader.sentRaft.filter((message) => message.type === MessageType.values.APPEND)).toHaveLength(2);
+    expect(leader.sentRaft.filter((message) => message.type === RaftMessageType.values.APPEND)).toHaveLength(2);
   });
 
   it('a follower forwards writes and reads to the leader, and responds after applying them locally', () => {
@@ -138,7 +138,7 @@ describe('three members', () => {
     for (const key of ['a', 'b', 'c']) first.put(key, outcomes);
     cluster.settle();
     // Append second-term entries at the same indexes, again on only one member.
-    cluster.drop(({ raft }) => raft?.type === MessageType.values.APPEND && raft.from !== first.node.id);
+    cluster.drop(({ raft }) => raft?.type === RaftMessageType.values.APPEND && raft.from !== first.node.id);
     const second = cluster.elect();
     cluster.isolatedIds.add(second.node.id);
     for (const key of ['x', 'y', 'z']) second.put(key, outcomes);

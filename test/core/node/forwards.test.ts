@@ -7,11 +7,11 @@ import { ForwardInbox, TRACKED_FORWARDS_MAX, TRACKED_RUNS_MAX } from '../../../c
 import { FORWARD_BYTES_MAX, FORWARDS_UNACKED_MAX } from '../../../core/node/forwards.ts';
 import type { Forward, PeerMessage } from '../../../core/node/peer-message.ts';
 import { ENTRY_OVERHEAD_BYTES } from '../../../core/raft/log.ts';
-import { MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { Cluster, hasField } from './cluster.ts';
 import { type Bench, put } from './harness.ts';
 
-const { APPEND, APPEND_RESPONSE, HEARTBEAT } = MessageType.values;
+const { APPEND, APPEND_RESPONSE, HEARTBEAT } = RaftMessageType.values;
 
 function isForward({ forward }: PeerMessage): boolean {
   return forward !== undefined;

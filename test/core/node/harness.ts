@@ -20,7 +20,7 @@ import { assert } from '../../../core/util/assert.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import type { Member } from '../../../core/wire/messages.ts';
-import type { Entry, HardState } from '../../../core/wire/stored.ts';
+import type { HardState, LogEntry } from '../../../core/wire/stored.ts';
 import { ListMachine } from './list-machine.ts';
 
 interface LogPosition {
@@ -29,7 +29,7 @@ interface LogPosition {
 }
 
 interface Write {
-  entries: readonly Entry[];
+  entries: readonly LogEntry[];
   hardState: HardState | undefined;
   /** If set, the log is discarded first and continues after this position. */
   resetTo: LogPosition | undefined;
@@ -39,7 +39,7 @@ interface Write {
 export class FakeWal implements NodeWal {
   /** Survives a crash, along with `entries` and `base`. */
   hardState: HardState | undefined;
-  entries: Entry[] = [];
+  entries: LogEntry[] = [];
   /** The log continues after this position. */
   base: LogPosition = { index: 0, term: 0 };
   /** Writes that are not yet durable, oldest first. */
@@ -54,7 +54,7 @@ export class FakeWal implements NodeWal {
     return this.base.index;
   }
 
-  append(entries: readonly Entry[], hardState: HardState | undefined, done: (error?: Error) => void): void {
+  append(entries: readonly LogEntry[], hardState: HardState | undefined, done: (error?: Error) => void): void {
     this.#write({ entries, hardState, resetTo: undefined, done });
   }
 

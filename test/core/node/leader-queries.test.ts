@@ -4,13 +4,13 @@ import { RosterError } from '../../../core/errors.ts';
 import { LeaderQueries } from '../../../core/node/leader-queries.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import { Reads } from '../../../core/node/reads.ts';
-import { MessageType } from '../../../core/raft/messages.ts';
+import { RaftMessageType } from '../../../core/raft/messages.ts';
 import { Cluster, hasField } from './cluster.ts';
 import type { Bench, BenchOptions } from './harness.ts';
 
 const isQuery = hasField('ask');
 const isResponse = hasField('answer');
-const { APPEND, APPEND_RESPONSE } = MessageType.values;
+const { APPEND, APPEND_RESPONSE } = RaftMessageType.values;
 
 function startCluster(options: BenchOptions = {}): { cluster: Cluster; leader: Bench; follower: Bench; other: Bench } {
   const cluster = new Cluster(options);

@@ -1,11 +1,11 @@
 /** Leadership transfers and member shutdown. */
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
-import { MessageType } from '../../../core/raft/messages.ts';
+import { RaftMessageType } from '../../../core/raft/messages.ts';
 import { Cluster, hasField } from './cluster.ts';
 import { type Bench, type BenchOptions, member, toOutcome } from './harness.ts';
 
-const { APPEND, HEARTBEAT, TIMEOUT_NOW } = MessageType.values;
+const { APPEND, HEARTBEAT, TIMEOUT_NOW } = RaftMessageType.values;
 
 const TRANSFER_TIMEOUT_MESSAGE = 'etcdserver: request timed out, leader transfer took too long';
 

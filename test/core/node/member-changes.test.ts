@@ -6,12 +6,12 @@ import { describe, expect, it } from 'vitest';
 import { rosterError } from '../../../core/errors.ts';
 import type { ClusterView } from '../../../core/machine/machine.ts';
 import { MEMBER_CHANGES_WAITING_MAX } from '../../../core/node/member-changes.ts';
-import { MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';
 import { Cluster, hasField } from './cluster.ts';
 import { type Bench, type BenchOptions, member, toOutcome } from './harness.ts';
 
-const { APPEND, APPEND_RESPONSE, HEARTBEAT, TIMEOUT_NOW } = MessageType.values;
+const { APPEND, APPEND_RESPONSE, HEARTBEAT, TIMEOUT_NOW } = RaftMessageType.values;
 
 type Change = Omit<MemberChange, 'id'>;
 

@@ -10,14 +10,14 @@ import {
   SNAPSHOT_IDLE_TICKS,
   SnapshotSender,
 } from '../../../core/node/snapshot-sender.ts';
-import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { type Message, newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { Cluster, hasField, type MessageFilter } from './cluster.ts';
 import type { Bench } from './harness.ts';
 import { ListMachine, type ListWriter } from './list-machine.ts';
 
-const { APPEND, APPEND_RESPONSE, HEARTBEAT, SNAPSHOT } = MessageType.values;
+const { APPEND, APPEND_RESPONSE, HEARTBEAT, SNAPSHOT } = RaftMessageType.values;
 
 const isOffer: MessageFilter = ({ raft }) => raft?.type === SNAPSHOT;
 const isRequest = hasField('chunk_request');

@@ -5,12 +5,12 @@
 import { expect } from 'vitest';
 import { type ConfChange, createConfState } from '../../../core/raft/conf-change.ts';
 import type { RaftConfig, RaftPrng, RestoredState } from '../../../core/raft/config.ts';
-import { type ConfState, type Message, MessageType } from '../../../core/raft/messages.ts';
+import { type ConfState, type Message, RaftMessageType } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import type { ReadState, Ready } from '../../../core/raft/ready.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
-import { type Entry, EntryType, type HardState } from '../../../core/wire/stored.ts';
+import { EntryType, type HardState, type LogEntry } from '../../../core/wire/stored.ts';
 
 export type ClusterOptions = Partial<Omit<RaftConfig, 'id' | 'voters' | 'prng'>> & {
   /** The PRNG for node `id`. By default, node N waits electionTicks + N - 1 ticks, so that node 1 campaigns first. */
@@ -113,7 +113,7 @@ export class Member {
   raft: Raft;
   /** Writes in progress, oldest first. */
   writes: Ready[] = [];
-  applied: Entry[] = [];
+  applied: LogEntry[] = [];
   /** Every configuration that the member has had, with the index of the entry that introduced it. */
   confHistory: { index: number; conf: ConfState }[];
   reads: ReadState[] = [];
@@ -174,7 +174,7 @@ export class Cluster {
   readonly #leadersByTerm = new Map<number, bigint>();
   #checkCount = 0;
   /** Every entry that any member has applied, by index. */
-  readonly #committedEntries = new Map<number, Entry>();
+  readonly #committedEntries = new Map<number, LogEntry>();
   /** The configuration after each configuration change, by index. */
   readonly #confsByIndex = new Map<number, string>();
   readonly #options: ClusterOptions;
@@ -226,10 +226,10 @@ export class Cluster {
   /** Drops an in-flight message. If it is a snapshot, the sender is notified. */
   drop(message: Message): void {
     this.inFlightMessages.splice(this.inFlightMessages.indexOf(message), 1);
-    if (message.type === MessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, false);
+    if (message.type === RaftMessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, false);
   }
 
-  #apply(member: Member, entry: Entry): void {
+  #apply(member: Member, entry: LogEntry): void {
     assert(entry.index === (member.applied.at(-1)?.index ?? 0) + 1, 'applied without gaps');
     const known = this.#committedEntries.get(entry.index);
     if (known === undefined) this.#committedEntries.set(entry.index, entry);
@@ -275,7 +275,7 @@ export class Cluster {
   deliver(message: Message): void {
     this.inFlightMessages.splice(this.inFlightMessages.indexOf(message), 1);
     this.raft(message.to).step(message);
-    if (message.type === MessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, true);
+    if (message.type === RaftMessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, true);
     this.check();
   }
 
@@ -350,7 +350,7 @@ function checkSinglePendingConfChange({ log }: Raft): void {
 /** Comparing whole logs is expensive and a mismatch persists, so logs are compared only once per this many steps. */
 const LOG_CHECK_INTERVAL = 16;
 
-function isSameEntry(a: Entry, b: Entry): boolean {
+function isSameEntry(a: LogEntry, b: LogEntry): boolean {
   return a.index === b.index && a.term === b.term && a.type === b.type && bytesEqual(a.data, b.data);
 }
 
@@ -368,7 +368,7 @@ export function toBytes(value: string): Uint8Array {
   return new TextEncoder().encode(value);
 }
 
-export function decodeEntryData(entry: Entry): string {
+export function decodeEntryData(entry: LogEntry): string {
   return new TextDecoder().decode(entry.data);
 }
 

@@ -3,12 +3,12 @@
  * commit: `raft#` and `raft@` refer to etcd-io/raft, and `#` to etcd-io/etcd.
  */
 import { describe, expect, it } from 'vitest';
-import { MessageType } from '../../../core/raft/messages.ts';
+import { RaftMessageType } from '../../../core/raft/messages.ts';
 import { EntryType } from '../../../core/wire/stored.ts';
 import { Cluster, toBytes } from './cluster.ts';
 import { parseConfChange } from './conf-text.ts';
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 const STICKY_LEADER = { preVote: true, checkQuorum: true };
 
 /** Ticks the nodes in lockstep until one becomes leader, and returns its ID. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { findInconsistency } from '../../../core/raft/inconsistency.ts';
 import { RaftLog } from '../../../core/raft/log.ts';
-import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { type Message, newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { EntryType } from '../../../core/wire/stored.ts';
 import { Cluster, toBytes } from './cluster.ts';
 
@@ -17,8 +17,8 @@ const log = new RaftLog({
   appliedIndex: 3,
 });
 
-const checkMessage = (type: keyof typeof MessageType.values, change: Partial<Message>, state = {}) => {
-  const message = { ...newMessage(MessageType.values[type], 1n, 5), from: 2n, ...change };
+const checkMessage = (type: keyof typeof RaftMessageType.values, change: Partial<Message>, state = {}) => {
+  const message = { ...newMessage(RaftMessageType.values[type], 1n, 5), from: 2n, ...change };
   const found = findInconsistency(message, log, { leads: false, refills: false, ...state });
   return found === undefined ? 'none' : `${found.kind} ${found.index}`;
 };
@@ -83,14 +83,19 @@ describe('a leader', () => {
     expect(member.raft.inconsistency).toMatchObject({ kind: 'logWentBack', leader: 1n, lastIndex: 2 });
     // The member ignores all subsequent messages.
     const { term } = member.raft;
-    member.raft.step({ ...newMessage(MessageType.values.VOTE, 2n, term + 5), from: 3n, index: 100, log_term: term });
+    member.raft.step({
+      ...newMessage(RaftMessageType.values.VOTE, 2n, term + 5),
+      from: 3n,
+      index: 100,
+      log_term: term,
+    });
     expect(member.raft.term).toBe(term);
   });
 
   it('notifies a member that has acknowledged an entry the leader does not have', () => {
     const cluster = new Cluster(3);
     const { term } = cluster.elect(1);
-    const claim = { ...newMessage(MessageType.values.APPEND_RESPONSE, 1n, term), from: 2n, index: 99 };
+    const claim = { ...newMessage(RaftMessageType.values.APPEND_RESPONSE, 1n, term), from: 2n, index: 99 };
     cluster.raft(1).step(claim);
     expect(cluster.raft(1).progress(2n)!.match).toBe(1);
     cluster.settle();

@@ -2,13 +2,13 @@
 import { describe, expect, it } from 'vitest';
 import { Inflights } from '../../../core/raft/inflights.ts';
 import { ENTRY_OVERHEAD_BYTES, RaftLog } from '../../../core/raft/log.ts';
-import { Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { Message, newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { computeQuorumValue, majority, tallyVotes } from '../../../core/raft/quorum.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
-import type { Entry } from '../../../core/wire/stored.ts';
+import type { LogEntry } from '../../../core/wire/stored.ts';
 import { EMPTY_STATE, toBytes } from './cluster.ts';
 
-function entries(from: number, ...terms: number[]): Entry[] {
+function entries(from: number, ...terms: number[]): LogEntry[] {
   return terms.map((term, i) => ({ index: from + i, term, type: 0, data: toBytes(`${from + i}`) }));
 }
 
@@ -177,7 +177,7 @@ describe('Inflights', () => {
 describe('messages', () => {
   it('round-trip through encoding, including entries', () => {
     const message: Message = {
-      ...newMessage(MessageType.values.APPEND, 2n, 3),
+      ...newMessage(RaftMessageType.values.APPEND, 2n, 3),
       from: 2n ** 63n + 1n,
       index: 7,
       log_term: 2,

@@ -4,15 +4,15 @@
  */
 import { describe, expect, it } from 'vitest';
 import { checkRestored } from '../../../core/raft/config.ts';
-import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { type Message, newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
-import type { Entry } from '../../../core/wire/stored.ts';
+import type { LogEntry } from '../../../core/wire/stored.ts';
 import { Cluster, type ClusterOptions, decodeEntryData, EMPTY_STATE, raftConfig, toBytes } from './cluster.ts';
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 const VOTERS = [1n, 2n, 3n];
 
-function entry(index: number, term: number, value = ''): Entry {
+function entry(index: number, term: number, value = ''): LogEntry {
   return { index, term, type: 0, data: toBytes(value) };
 }
 
@@ -25,7 +25,7 @@ function createNode(options: ClusterOptions = {}, terms: number[] = [], term = t
 }
 
 /** Builds a message addressed to node 1. */
-function message(type: MessageType, from: bigint, term: number, fields: Partial<Message> = {}): Message {
+function message(type: RaftMessageType, from: bigint, term: number, fields: Partial<Message> = {}): Message {
   return { ...newMessage(type, 1n, term), from, ...fields };
 }
 

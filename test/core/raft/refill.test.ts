@@ -5,13 +5,13 @@
  */
 import { describe, expect, it } from 'vitest';
 import { createConfState } from '../../../core/raft/conf-change.ts';
-import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { type Message, newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { Raft } from '../../../core/raft/raft.ts';
 import { canRefill } from '../../../core/raft/refill.ts';
 import { Cluster, type ClusterOptions, EMPTY_STATE, raftConfig, toBytes } from './cluster.ts';
 import { parseConfChange } from './conf-text.ts';
 
-const T = MessageType.values;
+const T = RaftMessageType.values;
 
 function propose(cluster: Cluster, id: number, ...values: string[]): void {
   expect(cluster.raft(id).propose(values.map(toBytes))).toBeUndefined();

@@ -11,7 +11,7 @@ import type { ConfState } from '../../../core/raft/messages.ts';
 import type { Raft } from '../../../core/raft/raft.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { Prng } from '../../../core/util/prng.ts';
-import { type Entry, EntryType } from '../../../core/wire/stored.ts';
+import { EntryType, type LogEntry } from '../../../core/wire/stored.ts';
 import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { Cluster, type Member, toBytes } from './cluster.ts';
 import { parseConfChange } from './conf-text.ts';
@@ -139,7 +139,7 @@ class Schedule {
 
   /** Whether any member has yet to apply a configuration change. */
   #isConfChangePending(): boolean {
-    const isChange = ({ type }: Entry) => type === EntryType.values.CONF_CHANGE;
+    const isChange = ({ type }: LogEntry) => type === EntryType.values.CONF_CHANGE;
     return (
       this.#members.some(({ raft, disk, writes, appliedIndex }) => {
         const held = [...disk.restoredState.entries, ...writes.flatMap(({ entries }) => entries)];

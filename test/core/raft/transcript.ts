@@ -3,25 +3,27 @@
  * starts a comment. testdata/README.md lists the commands. The format follows etcd's raft interaction tests.
  */
 import { decodeConfChange } from '../../../core/raft/conf-change.ts';
-import { type Message, MessageType, type Snapshot } from '../../../core/raft/messages.ts';
+import { type Message, RaftMessageType, type SnapshotMetadata } from '../../../core/raft/messages.ts';
 import type { Ready } from '../../../core/raft/ready.ts';
-import { type Entry, EntryType } from '../../../core/wire/stored.ts';
+import { EntryType, type LogEntry } from '../../../core/wire/stored.ts';
 import { Cluster, type ClusterOptions, decodeEntryData, formatHardState, toBytes } from './cluster.ts';
 import { formatConf, formatConfChange, parseConfChange } from './conf-text.ts';
 
-const TYPE_NAMES = new Map<number, string>(Object.entries(MessageType.values).map(([name, value]) => [value, name]));
+const TYPE_NAMES = new Map<number, string>(
+  Object.entries(RaftMessageType.values).map(([name, value]) => [value, name]),
+);
 
-function formatEntry(entry: Entry): string {
+function formatEntry(entry: LogEntry): string {
   if (entry.type === EntryType.values.CONF_CHANGE)
     return `${entry.index}/t${entry.term} {${formatConfChange(decodeConfChange(entry))}}`;
   return `${entry.index}/t${entry.term}${entry.data.length === 0 ? '' : ` ${JSON.stringify(decodeEntryData(entry))}`}`;
 }
 
-function formatEntries(entries: readonly Entry[]): string {
+function formatEntries(entries: readonly LogEntry[]): string {
   return `[${entries.map(formatEntry).join(', ')}]`;
 }
 
-function formatSnapshot({ index, term, conf_state }: Snapshot): string {
+function formatSnapshot({ index, term, conf_state }: SnapshotMetadata): string {
   return `snapshot of ${index}/t${term} with ${formatConf(conf_state!)}`;
 }
 
@@ -143,7 +145,7 @@ export class Transcript {
     },
     log: ([id]) => {
       const { log } = this.#raft(id);
-      const entries: Entry[] = [];
+      const entries: LogEntry[] = [];
       for (let index = log.firstIndex; index <= log.lastIndex; index++) entries.push(log.entry(index));
       this.#print(`${id} ${formatEntries(entries)}, commit ${log.committed}, on disk up to ${log.stable}`);
     },

@@ -22,45 +22,45 @@ const ids = fc.array(
   { minLength: 1, maxLength: 20 },
 );
 
-function renderStencil<T extends object>(stencil: MessageTemplate<T>, values: readonly bigint[]): Buffer {
-  const buffer = Buffer.alloc(stencil.measure(values), 0xee);
-  stencil.write(values, buffer);
+function renderTemplate<T extends object>(template: MessageTemplate<T>, values: readonly bigint[]): Buffer {
+  const buffer = Buffer.alloc(template.measure(values), 0xee);
+  template.write(values, buffer);
   return buffer;
 }
 
-it('a stencil writes the same bytes as the encoder, for any message and value', () => {
+it('a template writes the same bytes as the encoder, for any message and value', () => {
   fc.assert(
     fc.property(arbitraryMessage(WatchResponse), ids, (random, values) => {
       const response = random as unknown as WatchResponse;
       const encoded = values.map((watch_id) => encode(WatchResponse, { ...response, watch_id }));
-      const stencil = new MessageTemplate(WatchResponse, response, 'watch_id');
-      expect(renderStencil(stencil, values)).toEqual(Buffer.concat(encoded));
-      expect(renderStencil(stencil, values.slice(0, 1))).toEqual(Buffer.from(encoded[0]!));
+      const template = new MessageTemplate(WatchResponse, response, 'watch_id');
+      expect(renderTemplate(template, values)).toEqual(Buffer.concat(encoded));
+      expect(renderTemplate(template, values.slice(0, 1))).toEqual(Buffer.from(encoded[0]!));
     }),
   );
 });
 
-it('a stencil reserves space before each message for a length prefix', () => {
+it('a template reserves space before each message for a length prefix', () => {
   const header = { cluster_id: 0n, member_id: 3n, revision: 5, raft_term: 1 };
-  const stencil = new MessageTemplate(ResponseHeader, header, 'cluster_id', 2, (bytes) => {
+  const template = new MessageTemplate(ResponseHeader, header, 'cluster_id', 2, (bytes) => {
     bytes[0] = 0xaa;
     bytes[1] = bytes.length;
   });
   const values = [0n, 1n, 300n, 1n];
   const encoded = values.map((cluster_id) => encode(ResponseHeader, { ...header, cluster_id }));
   const framed = encoded.flatMap((bytes) => [Buffer.of(0xaa, bytes.length + 2), bytes]);
-  expect(renderStencil(stencil, values)).toEqual(Buffer.concat(framed));
+  expect(renderTemplate(template, values)).toEqual(Buffer.concat(framed));
 });
 
-it('a stencil supports fields with long tags', () => {
+it('a template supports fields with long tags', () => {
   const Far = message('test.Far', { near: int64(1), far: int64(5000), further: int64(5001) });
-  const stencil = new MessageTemplate(Far, { near: 1n, far: 0n, further: 2n }, 'far');
+  const template = new MessageTemplate(Far, { near: 1n, far: 0n, further: 2n }, 'far');
   const values = [0n, 7n, -1n];
   const encoded = values.map((far) => encode(Far, { near: 1n, far, further: 2n }));
-  expect(renderStencil(stencil, values)).toEqual(Buffer.concat(encoded));
+  expect(renderTemplate(template, values)).toEqual(Buffer.concat(encoded));
 });
 
-it('a stencil accepts only plain 64-bit fields', () => {
+it('a template accepts only plain 64-bit fields', () => {
   const Other = message('test.Other', { nested: sub(1, () => ResponseHeader) });
   expect(() => new MessageTemplate(Other, { nested: undefined }, 'nested')).toThrow(AssertionError);
 });

@@ -6,7 +6,7 @@ import { selectApi } from '../../../ctl/cli/api-version.ts';
 import { createGlobalOptions } from '../../../ctl/cli/globals.ts';
 import { Context, type Io } from '../../../ctl/context/context.ts';
 import { addV2GlobalFlags } from '../../../ctl/etcdctl/v2/globals.ts';
-import { LatencyStats, Pacer } from '../../../ctl/etcdctl/v3/load.ts';
+import { LatencyStats, RequestPacer } from '../../../ctl/etcdctl/v3/load.ts';
 import { resolveAbbreviation } from '../../../ctl/input/arguments.ts';
 import { goQuote, goUnquote, parseUnsigned, splitCommandLine } from '../../../ctl/input/go-text.ts';
 import { ProgressBar } from '../../../ctl/output/progress-bar.ts';
@@ -133,12 +133,12 @@ describe('a progress bar', () => {
 
 describe('load generation', () => {
   it('stops after its duration, or when it is aborted', async () => {
-    const pace = new Pacer(1_000, 0.05);
+    const pace = new RequestPacer(1_000, 0.05);
     let iterations = 0;
     while (await pace.next(new AbortController().signal)) iterations++;
     expect(iterations).toBeGreaterThan(0);
     expect(iterations).toBeLessThanOrEqual(50);
-    expect(await new Pacer(1, 60).next(AbortSignal.abort())).toBe(false);
+    expect(await new RequestPacer(1, 60).next(AbortSignal.abort())).toBe(false);
   });
 
   it('summarizes results and errors', () => {

@@ -1,23 +1,23 @@
 /** Builds the keys of a rollout group, so that tests can simulate a group without running its processes. */
-import type { Change } from '../../../model/rollouts/change.ts';
+import type { RolloutChange } from '../../../model/rollouts/change.ts';
 import {
   formatGroupPrefix,
   formatRecord,
   type GroupName,
-  type Member,
+  type RolloutMember,
   SECTIONS,
 } from '../../../model/rollouts/records.ts';
 import type { Keys } from '../../model/fleet/keys.ts';
 
 /** Builds the state of a prefix whose only key was written at `revision`. */
-export function buildChange({ prefix }: GroupName, revision: number): Change {
+export function buildChange({ prefix }: GroupName, revision: number): RolloutChange {
   return { track: 'track', revision, stamps: { [prefix]: [revision, 1] }, releases: {} };
 }
 
 export function buildMemberKeys(
   group: GroupName,
   instance: string,
-  fields: Pick<Member, 'state' | 'reason'> & Partial<Pick<Member, 'stamps'>>,
+  fields: Pick<RolloutMember, 'state' | 'reason'> & Partial<Pick<RolloutMember, 'stamps'>>,
 ): Keys {
   const record = formatRecord({ ...group, instance, stamps: {}, ...fields });
   return { [formatGroupPrefix(group) + SECTIONS.members + instance]: record };
@@ -26,14 +26,14 @@ export function buildMemberKeys(
 export function buildHaltKeys(
   group: GroupName,
   instance: string,
-  change: Change,
+  change: RolloutChange,
   reason = 'exited with status 1',
 ): Keys {
   const record = formatRecord({ id: `halt-${change.revision}`, instance, change, reason });
   return { [formatGroupPrefix(group) + SECTIONS.halts + change.track]: record };
 }
 
-export function buildTurnKeys(group: GroupName, instance: string, change: Change, isAlive: boolean): Keys {
+export function buildTurnKeys(group: GroupName, instance: string, change: RolloutChange, isAlive: boolean): Keys {
   const directory = formatGroupPrefix(group);
   return {
     [directory + SECTIONS.turns + instance]: formatRecord({ id: `turn-${change.revision}`, instance, change }),

@@ -4,7 +4,7 @@
  * hang.
  */
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
-import { type Outcome, startTraffic } from '../../../bench/outages/traffic.ts';
+import { type RequestOutcome, startTraffic } from '../../../bench/outages/traffic.ts';
 import { formatTable } from '../../../bench/report/tables.ts';
 import { connect } from '../../../client/index.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -59,7 +59,7 @@ afterAll(() => {
 const compareFleets = (a: string[], b: string[]): number => a[0]!.localeCompare(b[0]!);
 
 /** The time locates a request in the logs, and the duration distinguishes a timeout from an error. */
-const describeRequest = ({ sentMs, endedMs }: Outcome): string =>
+const describeRequest = ({ sentMs, endedMs }: RequestOutcome): string =>
   `sent at ${new Date(performance.timeOrigin + sentMs).toISOString()}, took ${Math.round(endedMs - sentMs)} ms`;
 
 /**

@@ -2,7 +2,7 @@
 import { AcmeClient, type AcmeClientOptions } from '../../../lib/acme/client.ts';
 import type { RequestHeader } from '../../../lib/acme/jws.ts';
 import type { Signer } from '../../../lib/acme/signer.ts';
-import type { HttpRequest, HttpResponse, Transport } from '../../../lib/acme/transport.ts';
+import type { AcmeTransport, HttpRequest, HttpResponse } from '../../../lib/acme/transport.ts';
 
 export const CA = 'https://ca.test';
 export const DIRECTORY = {
@@ -46,7 +46,7 @@ export function script(changes: Record<string, Route> = {}, options: Partial<Acm
     ...changes,
   };
   const requests: Received[] = [];
-  const transport: Transport = async (request) => {
+  const transport: AcmeTransport = async (request) => {
     const nonce = `n${requests.push({ ...request, ...JSON.parse(request.body ?? '{}') })}`;
     const route = routes[request.url.slice(CA.length)] ?? problem(404, 'malformed');
     const response = await (typeof route === 'function' ? route() : route);

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { rosterError } from '../../../core/errors.ts';
-import { ErrorCode, Setting } from '../../../lib/grpc/http2/frames.ts';
+import { Http2ErrorCode, Setting } from '../../../lib/grpc/http2/frames.ts';
 import { addLengthPrefix, buildCallStart, createHarness, PUT, put, putRequest, putResponse, WATCH } from './harness.ts';
 import { data, destroyClients, rst, settings, settle } from './http2/support.ts';
 
@@ -41,7 +41,7 @@ describe('cancellation', () => {
     r.streams[0]!.call.onCancel(() => cancels++);
     r.unary[0]!.done(putResponse(1));
     r.streams[0]!.responder.end();
-    await r.client.send(rst(1), rst(3, ErrorCode.CANCEL));
+    await r.client.send(rst(1), rst(3, Http2ErrorCode.CANCEL));
     r.client.socket.destroy();
     await settle();
     expect(cancels).toBe(0);

@@ -8,7 +8,7 @@ import { PutRequest, PutResponse, RangeRequest, RangeResponse } from '../../../c
 import type { MessageType } from '../../../core/wire/schema.ts';
 import type { CallContext, Method, Responder, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 import { createGrpcHandler, type GrpcHandler } from '../../../lib/grpc/server/server.ts';
-import { createListener, type Listener } from '../../../server/transport/listen/http2-listener.ts';
+import { createListener, type Http2Listener } from '../../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../../server/transport/tls/tls.ts';
 import { byTier } from '../../support/tier.ts';
 import { CERTIFICATE, PRIVATE_KEY } from './http2/certificate.ts';
@@ -19,7 +19,7 @@ const MIB = 1024 * 1024;
 const MAX_REQUEST_BYTES = 2 * MIB;
 
 interface Server {
-  readonly listener: Listener;
+  readonly listener: Http2Listener;
   readonly handler: GrpcHandler;
   readonly port: number;
   /** Unary calls that the test has not yet responded to. */

@@ -13,7 +13,7 @@ import {
   serializeSavedCatalog,
   streamCatalog,
 } from '../../../model/holds/saved-catalog.ts';
-import type { CatalogInstance, Registration } from '../../../model/holds/tracked-instance.ts';
+import type { CatalogInstance, StoredRegistration } from '../../../model/holds/tracked-instance.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
@@ -71,7 +71,7 @@ class Reader {
         : `10.0.0.1:${port}`;
     const revision = ++this.revision;
     const record = parseRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });
-    this.state.put(record as Registration, this.now, isReset);
+    this.state.put(record as StoredRegistration, this.now, isReset);
     return this.wait(0);
   }
 

@@ -8,11 +8,11 @@ import {
   isDrainedByName,
   type Peer,
 } from '../../../model/rollouts/availability.ts';
-import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
+import { createInstance, type InstanceEvent, transition, type ValueSet } from '../../../model/rollouts/instance.ts';
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
-import type { Member } from '../../../model/rollouts/records.ts';
+import type { RolloutMember } from '../../../model/rollouts/records.ts';
 
-const MEMBER: Member = { prefix: '/config/web/', group: 'web', instance: 'a', state: 'current', stamps: {} };
+const MEMBER: RolloutMember = { prefix: '/config/web/', group: 'web', instance: 'a', state: 'current', stamps: {} };
 const NOW_MS = 100_000;
 
 const peers = fc.array(
@@ -84,12 +84,12 @@ it.each([
     stamps: { '/a/': [revision, 1] as const },
     releases: {},
   });
-  const events: InstanceEvent<Values>[] = [
+  const events: InstanceEvent<ValueSet>[] = [
     { kind: 'started' },
     { kind: 'health', isHealthy: true },
     { kind: 'drain', isDrained: Boolean(isDrained) },
   ];
-  const initial = createInstance<Values>({ id: 'new', change: createChange(2) }, { id: 'old', change: undefined }, 0);
+  const initial = createInstance<ValueSet>({ id: 'new', change: createChange(2) }, { id: 'old', change: undefined }, 0);
   const state = events.reduce((each, event) => transition(each, event, DEFAULT_POLICY, 0), initial);
   const group = { members, waivers: waived ? [createChange(waived)] : [] };
   expect(countRequired(state, group, { ...DEFAULT_POLICY, minAvailable })).toBe(expected);

@@ -1,13 +1,17 @@
 import { expect, it } from 'vitest';
 import { formatCanaryKey } from '../../../model/releases/key-layout.ts';
-import { type Change, formatTrack, type Stamps } from '../../../model/rollouts/change.ts';
+import { formatTrack, type RolloutChange, type Stamps } from '../../../model/rollouts/change.ts';
 import { decideAction, type Group, needsFallback } from '../../../model/rollouts/decisions.ts';
-import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
+import { createInstance, type InstanceEvent, transition, type ValueSet } from '../../../model/rollouts/instance.ts';
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
 
 const [WEB, SHARED] = ['/config/web/', '/config/shared/'];
 
-function createValues(id: string, release: number, { isCanary = false, shared = 1 } = {}): Values & { change: Change } {
+function createValues(
+  id: string,
+  release: number,
+  { isCanary = false, shared = 1 } = {},
+): ValueSet & { change: RolloutChange } {
   const stamps: Stamps = { [WEB]: [1, 1], ...(isCanary && { [formatCanaryKey(WEB)]: [1, 1] as const }) };
   const releases = { [WEB]: release, [SHARED]: shared };
   return { id, change: { track: formatTrack([SHARED, WEB], isCanary), revision: 9, stamps, releases } };
@@ -33,10 +37,10 @@ const halted: Group = {
 const STARTS = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
 const CRASH = { kind: 'exited', reason: 'crashed', isClean: false, isRollingOut: false, isHalted: true } as const;
 
-const runCanary = (...events: InstanceEvent<Values>[]) =>
+const runCanary = (...events: InstanceEvent<ValueSet>[]) =>
   [...STARTS, ...events].reduce(
     (state, event) => transition(state, event, DEFAULT_POLICY, 0),
-    createInstance<Values>(canary, canary, 0),
+    createInstance<ValueSet>(canary, canary, 0),
   );
 
 it.each([
@@ -50,7 +54,7 @@ it.each([
 });
 
 it('leaves the canary even if the halted values have failed on this instance', () => {
-  const failure: InstanceEvent<Values>[] = [
+  const failure: InstanceEvent<ValueSet>[] = [
     { kind: 'offer', values: bad },
     { kind: 'turn', isAlone: false, isHalted: false },
     { kind: 'started' },
@@ -66,7 +70,7 @@ it('leaves the canary even if the halted values have failed on this instance', (
 });
 
 it('returns to the canary and stays there if the fallback fails', () => {
-  const events: InstanceEvent<Values>[] = [
+  const events: InstanceEvent<ValueSet>[] = [
     { kind: 'offer', values: bad },
     { kind: 'fallback', values: good },
     { kind: 'turn', isAlone: false, isHalted: true },

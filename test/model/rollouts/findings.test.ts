@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { formatTrack } from '../../../model/rollouts/change.ts';
 import { findBlame } from '../../../model/rollouts/findings.ts';
-import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
+import { createInstance, type InstanceEvent, transition, type ValueSet } from '../../../model/rollouts/instance.ts';
 import { DEFAULT_POLICY, PROBATION_MS } from '../../../model/rollouts/policy.ts';
 import { type Finding, formatFindingPrefix } from '../../../model/traffic/records.ts';
 
@@ -9,14 +9,14 @@ const { minHealthyMs } = DEFAULT_POLICY;
 const START = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
 const BLAMED = { kind: 'blamed', reason: 'failed requests', failureRate: 0.3, isRollingOut: false } as const;
 
-const createValues = (id: string, isCanary = false): Values => ({
+const createValues = (id: string, isCanary = false): ValueSet => ({
   id,
   change: { track: formatTrack(['/web/'], isCanary), revision: 1, stamps: {}, releases: {} },
 });
 const [a, b, c, canary] = [createValues('a'), createValues('b'), createValues('c'), createValues('canary', true)];
 
 /** A number is a time to wait. */
-function run(first: Values, ...steps: (InstanceEvent<Values> | number)[]) {
+function run(first: ValueSet, ...steps: (InstanceEvent<ValueSet> | number)[]) {
   let [state, nowMs] = [createInstance(first, first, 0), 0];
   for (const step of [...START, minHealthyMs, ...steps]) {
     if (typeof step === 'number') nowMs += step;
@@ -26,7 +26,7 @@ function run(first: Values, ...steps: (InstanceEvent<Values> | number)[]) {
   return { runs: target.id, ...(failure && { halts: failure.isFinding && failure.reason }) };
 }
 
-const takeTurn = (values: Values, failureRate?: number) =>
+const takeTurn = (values: ValueSet, failureRate?: number) =>
   [{ kind: 'offer', values }, { kind: 'turn', isAlone: false, isHalted: false, failureRate }, ...START] as const;
 
 describe('a finding', () => {

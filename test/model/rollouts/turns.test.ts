@@ -7,7 +7,7 @@ import {
   type Group,
   isNewlyConfirmed,
 } from '../../../model/rollouts/decisions.ts';
-import { createInstance, type InstanceEvent, transition, type Values } from '../../../model/rollouts/instance.ts';
+import { createInstance, type InstanceEvent, transition, type ValueSet } from '../../../model/rollouts/instance.ts';
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
 
 const [WEB, SHARED] = ['/config/web/', '/config/shared/'];
@@ -24,18 +24,18 @@ const GROUP: Group = {
   waivers: [],
 };
 
-function createValues(id: string, web: number, { shared = 1, isCanary = false } = {}): Values {
+function createValues(id: string, web: number, { shared = 1, isCanary = false } = {}): ValueSet {
   const stamps = { [WEB]: [web, 1], [SHARED]: [shared, 1] } as const;
   return { id, change: { track: formatTrack([SHARED, WEB], isCanary), revision: web, stamps, releases: {} } };
 }
 
-const withBaseline = ({ change }: Values): Group => ({
+const withBaseline = ({ change }: ValueSet): Group => ({
   ...GROUP,
   baselines: new Map([[change!.track, { change: change!, isTested: false }]]),
 });
 
 /** A number is a time to wait. */
-function run(first: Values, ...steps: (InstanceEvent<Values> | number)[]) {
+function run(first: ValueSet, ...steps: (InstanceEvent<ValueSet> | number)[]) {
   let [state, nowMs] = [createInstance(first, first, 0), 0];
   for (const step of [...START, POLICY.minHealthyMs, ...steps]) {
     if (typeof step === 'number') nowMs += step;
@@ -45,9 +45,9 @@ function run(first: Values, ...steps: (InstanceEvent<Values> | number)[]) {
 }
 
 const START = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
-const takeTurn = (values: Values) =>
+const takeTurn = (values: ValueSet) =>
   [{ kind: 'offer', values }, { kind: 'turn', isAlone: false, isHalted: false }, ...START] as const;
-const completeTurn = (values: Values) => [...takeTurn(values), POLICY.minHealthyMs];
+const completeTurn = (values: ValueSet) => [...takeTurn(values), POLICY.minHealthyMs];
 const [a1, b2, a3, b4] = [createValues('a', 1), createValues('b', 2), createValues('a', 3), createValues('b', 4)];
 
 it('shortens an undo only once another instance is healthy with its values', () => {

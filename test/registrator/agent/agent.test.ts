@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
-import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import { type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import type { AgentOptions } from '../../../registrator/agent/agent-options.ts';
 import { OverrideWatch } from '../../../registrator/agent/overrides.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';
@@ -21,7 +22,7 @@ import {
 } from '../store.ts';
 import { eventually, pause } from '../wait.ts';
 
-const service = (name: string, port: number): Service => ({
+const service = (name: string, port: number): AgentService => ({
   id: `h1:${name}:80`,
   name,
   ip: '10.0.0.1',
@@ -36,8 +37,8 @@ const service = (name: string, port: number): Service => ({
 /** Reports a fixed list of services. */
 class FixedSource implements Source {
   readonly name = 'fixed';
-  readonly #services: readonly Service[];
-  constructor(services: readonly Service[]) {
+  readonly #services: readonly AgentService[];
+  constructor(services: readonly AgentService[]) {
     this.#services = services;
   }
   start(sink: Sink): void {
@@ -72,7 +73,7 @@ describe('the agent', () => {
   });
 
   async function start(
-    services: readonly Service[],
+    services: readonly AgentService[],
     overrides: Partial<AgentOptions> = {},
     agentClient = client,
   ): Promise<RunningAgent> {
@@ -141,7 +142,7 @@ describe('the agent', () => {
 
   describe('on startup', () => {
     /** Creates services whose checks pass one after another, so that each becomes `up` at a different time. */
-    const createStaggeredServices = (count: number): Service[] => {
+    const createStaggeredServices = (count: number): AgentService[] => {
       let previous = Promise.resolve();
       return Array.from({ length: count }, (_, i) => {
         const passes = previous.then(() => pause(1));

@@ -11,11 +11,12 @@ import {
   FAILURES_PREFIX,
   type FailureRecord,
 } from '../../../model/services/failure.ts';
-import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import { type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import type { AgentOptions } from '../../../registrator/agent/agent-options.ts';
 import { ReportSource } from '../../../registrator/agent/reports.ts';
 import { LAYOUT_NAMES, parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { sanitizeText } from '../../../registrator/service/sanitize-text.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
@@ -142,7 +143,7 @@ describe('failure records', () => {
     const run = async (): Promise<void> => {
       throw new Error(`attempt ${probes++}`);
     };
-    const services = Array.from({ length: 1_000 }, (_, i): Service => {
+    const services = Array.from({ length: 1_000 }, (_, i): AgentService => {
       const check: Check = { ...CHECK_DEFAULTS, probe: { text: 'x', run }, intervalMs: 100, fall: 1, graceMs: 0 };
       const base = {
         id: `h1:s${i}:80`,
@@ -232,7 +233,12 @@ describe('failure records', () => {
 describe('ReportSource', () => {
   const failure = (sinceMs: number, check = 'tcp') => ({ check, sinceMs, output: `at ${sinceMs}` });
   const base = { name: 'geo', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [], attrs: {} } as const;
-  const geo = (overrides: Partial<Service> = {}): Service => ({ ...base, id: 'a', origin: 'test', ...overrides });
+  const geo = (overrides: Partial<AgentService> = {}): AgentService => ({
+    ...base,
+    id: 'a',
+    origin: 'test',
+    ...overrides,
+  });
   const parseRecords = (reports: ReportSource) =>
     [...reports.listDesired().values()].map(({ value }) => JSON.parse(value) as FailureRecord);
 
@@ -245,7 +251,7 @@ describe('ReportSource', () => {
     );
     const [first] = parseRecords(reports);
     expect(first).toMatchObject({ since: '1970-01-01T00:00:00.001Z', checks: [{ output: 'at 1' }] });
-    const applyStates = (...states: Service[]) => {
+    const applyStates = (...states: AgentService[]) => {
       let last: FailureRecord[] = [];
       for (const state of states) {
         services = [state];

@@ -8,7 +8,7 @@ import { buildEntries } from '../../../registrator/layouts/entries.ts';
 import { EntryIndex } from '../../../registrator/layouts/entry-index.ts';
 import type { Layout } from '../../../registrator/layouts/layout.ts';
 import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import { ChangeCursor, TRACKED_CHANGES_MAX, TrackedMap } from '../../../registrator/service/tracked-map.ts';
 import { scaleRuns } from '../../support/tier.ts';
 import { applyChange, buildService, change } from './random-changes.ts';
@@ -69,12 +69,12 @@ it('damps changed services as it damps all services', () => {
   onTestFinished(() => void vi.useRealTimers());
   const step = fc.tuple(
     fc.constantFrom('a', 'b'),
-    fc.constantFrom<Service['state'] | undefined>('up', 'failing', 'up', 'failing', 'draining', undefined),
+    fc.constantFrom<AgentService['state'] | undefined>('up', 'failing', 'up', 'failing', 'draining', undefined),
     fc.constantFrom(0, 0, 3_000),
   );
   const property = fc.property(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) => {
     const [damper, reference] = [0, 1].map(() => new FlapDamper(() => new Promise(ignore), ignore, silentLogger));
-    const services = new TrackedMap<Service>();
+    const services = new TrackedMap<AgentService>();
     for (const [id, state, elapsedMs] of steps) {
       if (state === undefined) services.delete(`web/${id}`);
       else services.set(`web/${id}`, buildService({ name: 'web', id, state }));

@@ -4,7 +4,7 @@ import { waitForAbort } from '../../../lib/async/wait.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import { buildEntries } from '../../../registrator/layouts/entries.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import { Reconciler, UNVERIFIED_MS_MAX } from '../../../registrator/write/reconcile.ts';
 import { EtcdRegistry } from '../../../registrator/write/registries/etcd-registry.ts';
 import { startStore } from '../store.ts';
@@ -15,7 +15,7 @@ async function startAndOverwrite(verifyMs: number) {
   const client = new Client({ endpoints: [store.endpoint] });
   const registry = new EtcdRegistry(client);
   const common = { name: 'web', ip: '10.0.0.7', port: 80, protocol: 'tcp', state: 'up', tags: [], attrs: {} } as const;
-  const services = Array.from({ length: 1_100 }, (_, n): Service => ({ ...common, id: `i${n}`, origin: 'test' }));
+  const services = Array.from({ length: 1_100 }, (_, n): AgentService => ({ ...common, id: `i${n}`, origin: 'test' }));
   const timing = { ttlSeconds: 6_000, coalesceMs: 0, verifyMs, callTimeoutMs: 60_000 };
   const reconciler = new Reconciler(
     { ...timing, layouts: [parseLayout('address')], hostname: 'h1', sweepUnleased: false },

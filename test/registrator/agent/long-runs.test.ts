@@ -6,7 +6,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Client } from '../../../client/index.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import { WRITERS_PREFIX } from '../../../model/services/hold-marker.ts';
-import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import { type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import type { AgentOptions } from '../../../registrator/agent/agent-options.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { gatherServices } from '../../../registrator/agent/service-collector.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import type { Source } from '../../../registrator/sources/source.ts';
 import { createRecordingLog } from '../store.ts';
 
-const service = (name: string, id: string): Service => ({
+const service = (name: string, id: string): AgentService => ({
   id,
   name,
   ip: '10.0.0.7',
@@ -18,7 +18,7 @@ const service = (name: string, id: string): Service => ({
 });
 
 /** Registers the services twice, as after a resync. */
-async function register(...services: Service[]) {
+async function register(...services: AgentService[]) {
   const log = createRecordingLog();
   let sink: Sink | undefined;
   const source: Source = {

@@ -3,10 +3,10 @@ import fc from 'fast-check';
 import type { HostCheck } from '../../../model/services/instance.ts';
 import type { Override } from '../../../model/services/override.ts';
 import type { DesiredState } from '../../../registrator/agent/desired/desired.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 
 export type Change =
-  | { readonly kind: 'group'; readonly group: string; readonly services: readonly Service[] }
+  | { readonly kind: 'group'; readonly group: string; readonly services: readonly AgentService[] }
   | { readonly kind: 'overrides'; readonly overrides: ReadonlyMap<string, Override> }
   | { readonly kind: 'maintenance'; readonly path: string; readonly isOn: boolean }
   | { readonly kind: 'host'; readonly checks: readonly HostCheck[] };
@@ -14,7 +14,7 @@ export type Change =
 const FAILURES = [{ check: 'tcp', sinceMs: 1, output: 'refused' }];
 const DISK_CHECK: HostCheck = { id: 'disk', name: 'disk', status: 'warning', notes: '', output: '', type: 'ttl' };
 
-export const buildService = (fields: Pick<Service, 'name' | 'id'> & Partial<Service>): Service => ({
+export const buildService = (fields: Pick<AgentService, 'name' | 'id'> & Partial<AgentService>): AgentService => ({
   ip: '10.0.0.1',
   port: 80,
   protocol: 'tcp',
@@ -32,7 +32,7 @@ const path = fc.tuple(name, id).map((parts) => parts.join('/'));
 const service = fc
   .tuple(
     fc.record({ name, id, ip: fc.constantFrom('10.0.0.1', '10.0.0.2', '10.0.0.3') }),
-    fc.constantFrom<Partial<Service>>(
+    fc.constantFrom<Partial<AgentService>>(
       {},
       {},
       { state: 'failing' },

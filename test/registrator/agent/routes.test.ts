@@ -7,7 +7,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { Client, connect } from '../../../client/index.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { declareRoutes } from '../../../model/routes/declaration.ts';
-import { type AgentOptions, startAgent } from '../../../registrator/agent/agent.ts';
+import { startAgent } from '../../../registrator/agent/agent.ts';
+import type { AgentOptions } from '../../../registrator/agent/agent-options.ts';
 import { gatherServices } from '../../../registrator/agent/service-collector.ts';
 import { UnpublishedRoutes } from '../../../registrator/agent/unpublished-routes.ts';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';

@@ -5,9 +5,9 @@ import { formatEndpoint } from '../../../model/services/instance.ts';
 import { formatInstanceKey, normalizePrefix } from '../../../model/services/layout.ts';
 import { hostAddresses } from '../../../registrator/address/host.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
-import { isGeneratedByHost, parseImageName, type Service } from '../../../registrator/service/service.ts';
+import { type AgentService, isGeneratedByHost, parseImageName } from '../../../registrator/service/service.ts';
 
-const web: Service = {
+const web: AgentService = {
   id: 'h:web:80',
   name: 'web',
   ip: '10.0.0.1',

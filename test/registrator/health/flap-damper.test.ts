@@ -4,12 +4,12 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { createUsableFinder } from '../../../registrator/agent/find-usable.ts';
 import { FLAP_DECAY_MS, FLAP_DELAYS_MS, FlapDamper, PEER_POLL_MS } from '../../../registrator/health/flap-damper.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import { advanceTime } from '../../support/advance-time.ts';
 import { scaleRuns } from '../../support/tier.ts';
 import { createRecordingLog } from '../store.ts';
 
-const web: Service = {
+const web: AgentService = {
   name: 'web',
   id: 'a',
   ip: '10.0.0.1',
@@ -22,7 +22,7 @@ const web: Service = {
 };
 const DELAY_MS_MAX = 30_000;
 
-function createInstance(overrides: Partial<Service> = {}, peer = {}) {
+function createInstance(overrides: Partial<AgentService> = {}, peer = {}) {
   const log = createRecordingLog();
   const store = { usable: ['a', 'b'], lookups: 0 };
   let reported = web;
@@ -35,7 +35,7 @@ function createInstance(overrides: Partial<Service> = {}, peer = {}) {
     return store.usable.map((id) => ({ id, tags: [], attrs: {}, weight: 1, ...peer }));
   };
   const damper = new FlapDamper(findUsable, apply, log);
-  const report = (state: Service['state']): void => {
+  const report = (state: AgentService['state']): void => {
     reported = { ...web, ...overrides, state };
     apply();
   };
@@ -102,7 +102,7 @@ describe('flap damping', () => {
 
   it('never delays a removal or the last instance, and delays a readmission by at most 30 s', async () => {
     const step = fc.record({
-      state: fc.constantFrom<Service['state']>('up', 'up', 'failing', 'failing', 'maintenance', 'starting'),
+      state: fc.constantFrom<AgentService['state']>('up', 'up', 'failing', 'failing', 'maintenance', 'starting'),
       hasPeer: fc.boolean(),
       ms: fc.oneof(fc.nat(3_000), fc.nat(40_000)),
     });

@@ -5,7 +5,7 @@ import { tcpProbe } from '../../../health-checks/probes.ts';
 import { resolveAnyAddress } from '../../../health-checks/resolver.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
 import { HealthMonitor } from '../../../registrator/health/monitor.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import { createRecordingLog } from '../store.ts';
 import { eventually } from '../wait.ts';
 
@@ -20,12 +20,12 @@ describe('HealthMonitor', () => {
     let connections = 0;
     server.on('connection', () => connections++);
     const log = createRecordingLog();
-    const reports: (readonly Service[])[] = [];
+    const reports: (readonly AgentService[])[] = [];
     monitor = new HealthMonitor((_group, services) => void reports.push(services), log);
     const probe = tcpProbe({ host: '127.0.0.1', port, tls: false, skipVerify: false }, resolveAnyAddress);
     const checks: Check[] = [{ ...CHECK_DEFAULTS, probe, intervalMs: 20, fall: 1 }];
     const base = { id: 'a', name: 'db', ip: '127.0.0.1', port, protocol: 'tcp', state: 'up' } as const;
-    const service: Service = { ...base, tags: [], attrs: {}, origin: 'test', checks };
+    const service: AgentService = { ...base, tags: [], attrs: {}, origin: 'test', checks };
     monitor.set('group', [service]);
     expect(reports.at(-1)![0]!.state).toBe('starting');
     await monitor.waitForInitialResults();
@@ -51,7 +51,7 @@ describe('HealthMonitor', () => {
     const run = async () => {
       throw new Error('no');
     };
-    const services = Array.from({ length: count }, (_, i): Service => {
+    const services = Array.from({ length: count }, (_, i): AgentService => {
       const check = { ...CHECK_DEFAULTS, probe: { text: `${i}`, details, run }, graceMs: 0, fall: 1 };
       const base = { id: `${i}`, name: 'db', ip: '127.0.0.1', port: 1, protocol: 'tcp', state: 'up' } as const;
       return { ...base, tags: [], attrs: {}, origin: 'test', checks: [check] };

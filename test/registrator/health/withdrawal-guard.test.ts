@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import { WithdrawalGuard } from '../../../registrator/health/withdrawal-guard.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 
 /** Creates a guard. `apply` runs it on instances in the given states and returns the resulting states. */
 function createGuard(percent: number) {
@@ -9,7 +9,7 @@ function createGuard(percent: number) {
   const record = (_fields: object, message: string): void => void lines.push(message);
   const guard = new WithdrawalGuard(percent, { debug: record, info: record, warn: record, error: record });
   const apply = (...states: ServiceState[]): string => {
-    const services = states.map((state, index): [string, Service] => {
+    const services = states.map((state, index): [string, AgentService] => {
       const base = { name: 'web', id: `i${index}`, ip: '10.0.0.1', port: index + 1, protocol: 'tcp' } as const;
       return [`web/i${index}`, { ...base, state, tags: [], attrs: {}, origin: 'test' }];
     });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { buildEntries, createEncodeErrorLogger } from '../../../registrator/layouts/entries.ts';
 import { LAYOUT_NAMES, parseLayout } from '../../../registrator/layouts/layouts.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 
-const web: Service = {
+const web: AgentService = {
   id: 'h1:web-1:80',
   name: 'web',
   ip: '10.0.0.1',
@@ -14,7 +14,7 @@ const web: Service = {
   attrs: { zone: 'a' },
   origin: 'docker:web-1',
 };
-const renderEntries = (service: Service, ...layouts: string[]): Record<string, unknown> =>
+const renderEntries = (service: AgentService, ...layouts: string[]): Record<string, unknown> =>
   Object.fromEntries(
     [...buildEntries([service], layouts.map(parseLayout))].map(([key, { value }]) => [
       key,

@@ -17,7 +17,7 @@ import { parseNativeRegistration } from '../../../registrator/definitions/native
 import { explainContainer } from '../../../registrator/explain/container.ts';
 import { createDefaultLayouts, parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { NodeDraft } from '../../../registrator/serve/consul/external/draft.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import { parseDefinitions } from '../../../registrator/sources/files/format.ts';
 import { resolveDefinitions } from '../../../registrator/sources/files/read.ts';
 import { InstanceDigest } from '../../../registrator/sources/kubernetes/digest.ts';
@@ -31,9 +31,9 @@ interface Declaration {
   readonly routes: readonly string[];
 }
 
-const listServices = (...args: Parameters<typeof buildContainer>): Service[] =>
+const listServices = (...args: Parameters<typeof buildContainer>): AgentService[] =>
   evaluate(buildContainer(...args)).ports.flatMap(({ services }) => services);
-const listPods = (...args: Parameters<typeof evaluateAnnotations>): Service[] =>
+const listPods = (...args: Parameters<typeof evaluateAnnotations>): AgentService[] =>
   evaluateAnnotations(...args).ports.flatMap(({ instances }) => instances);
 
 /** Labels lose one pair of surrounding quotes. */
@@ -45,13 +45,13 @@ const quote = (value: unknown): string =>
     return `\\u${text.charCodeAt(0).toString(16).padStart(4, '0')}`;
   });
 
-function readFile(file: string, text: string): Service[] {
+function readFile(file: string, text: string): AgentService[] {
   const { services, consul } = parseDefinitions(file, text);
   const found = consul?.services.map((definition) => toRegistration({ definition, file }, PLACEHOLDER_CONTEXT, false));
   return found?.map(({ service }) => service) ?? resolveDefinitions(services, file, PLACEHOLDER_CONTEXT);
 }
 
-async function registerExternal({ name, ...rest }: Declaration): Promise<Service[]> {
+async function registerExternal({ name, ...rest }: Declaration): Promise<AgentService[]> {
   const { name: service, ...fields } = toConsul({ name, ...rest });
   const draft = new NodeDraft('db', { instances: [], isLeased: () => false });
   await draft.register({ node: 'db', address: '10.0.0.9', service: { service, ...fields }, checks: [] });
@@ -59,7 +59,7 @@ async function registerExternal({ name, ...rest }: Declaration): Promise<Service
 }
 
 /** `exec` and `client.register` need a store, so test/registrator/agent/routes.test.ts covers them. */
-const SOURCES: Record<string, (declaration: Declaration) => Service[] | Promise<Service[]>> = {
+const SOURCES: Record<string, (declaration: Declaration) => AgentService[] | Promise<AgentService[]>> = {
   label: ({ name, id, routes }) =>
     listServices({ 'roster.name': name, 'roster.id': id, 'roster.route': toLabel(routes) }),
   'port label': ({ name, id, routes }) =>
@@ -80,7 +80,8 @@ const SOURCES: Record<string, (declaration: Declaration) => Service[] | Promise<
   'Consul catalog': registerExternal,
 };
 
-const readBack = (service: Service) => parseInstanceDocument(service, serializeInstance('json', service)!) as Instance;
+const readBack = (service: AgentService) =>
+  parseInstanceDocument(service, serializeInstance('json', service)!) as Instance;
 
 describe('every source', () => {
   it('registers the service and stores the same routes, however hostile', async () => {

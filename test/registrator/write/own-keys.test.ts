@@ -10,14 +10,15 @@ import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import { HOLDS_PREFIX, MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { READS_PREFIX } from '../../../model/services/reads.ts';
-import { type AgentOptions, type StopPolicy, startAgent } from '../../../registrator/agent/agent.ts';
+import { type StopPolicy, startAgent } from '../../../registrator/agent/agent.ts';
+import type { AgentOptions } from '../../../registrator/agent/agent-options.ts';
 import { OVERRIDE_RANGES_MAX, OverrideWatch } from '../../../registrator/agent/overrides.ts';
 import { HANDOVER_FILE } from '../../../registrator/agent/state/lease-handover.ts';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { createDefaultLayouts } from '../../../registrator/layouts/layouts.ts';
 import { createServiceRoutes } from '../../../registrator/serve/api/routes.ts';
 import { createMonitoringRoutes } from '../../../registrator/serve/monitoring/routes.ts';
-import type { Service } from '../../../registrator/service/service.ts';
+import type { AgentService } from '../../../registrator/service/service.ts';
 import type { Sink } from '../../../registrator/service/sink.ts';
 import { createApiSources } from '../../../registrator/sources/api/sources.ts';
 import { toBatches } from '../../../registrator/write/plan.ts';
@@ -43,7 +44,7 @@ beforeEach(async () => {
   await client.deleteRange({ key: '/', range_end: '0' });
 });
 
-function service(name: string, port = 80): Service {
+function service(name: string, port = 80): AgentService {
   return {
     id: `h1:${name}:${port}`,
     name,
@@ -58,7 +59,7 @@ function service(name: string, port = 80): Service {
 }
 
 async function start(
-  services: Service[],
+  services: AgentService[],
   options: Partial<AgentOptions> = {},
   connection: Partial<ClientOptions> = {},
 ) {
@@ -86,7 +87,7 @@ async function start(
   onTestFinished(() => stop());
   await agent.ready;
   await agent.flush(30_000);
-  return { agent, log, stop, set: (next: Service[]) => sink.set('test', next) };
+  return { agent, log, stop, set: (next: AgentService[]) => sink.set('test', next) };
 }
 
 async function putForeignKeys(prefix: string, count: number, value: string) {

@@ -6,7 +6,7 @@ import { otherError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { buildEntries } from '../../../registrator/layouts/entries.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
-import type { Service, ServiceChange } from '../../../registrator/service/service.ts';
+import type { AgentService, ServiceChange } from '../../../registrator/service/service.ts';
 import { REPAIR_INTERVAL_MS, WATCHED_KEYS_MAX } from '../../../registrator/write/key-watches.ts';
 import { KEYS_PER_LEASE_MAX } from '../../../registrator/write/leases.ts';
 import { Reconciler, type ReconcilerOptions } from '../../../registrator/write/reconcile.ts';
@@ -31,7 +31,7 @@ let prefix: string;
 let round = 0;
 const cleanups: (() => unknown)[] = [];
 
-const service = (name: string, port: number, id = `h1:${name}:80`): Service => ({
+const service = (name: string, port: number, id = `h1:${name}:80`): AgentService => ({
   id,
   name,
   ip: '10.0.0.1',
@@ -45,7 +45,7 @@ const service = (name: string, port: number, id = `h1:${name}:80`): Service => (
 
 interface ReconcilerFixture {
   reconciler: Reconciler;
-  setDesired(...services: Service[]): Promise<boolean>;
+  setDesired(...services: AgentService[]): Promise<boolean>;
   /** Marks all sources as complete. */
   markComplete(): void;
   changes: string[];
@@ -57,7 +57,7 @@ function startReconciler(
   options: Partial<ReconcilerOptions> = {},
   storeClient: StoreClient = client,
 ): ReconcilerFixture {
-  let services: readonly Service[] = [];
+  let services: readonly AgentService[] = [];
   let complete = false;
   const layouts = [parseLayout(`address:${prefix}`)];
   const changes: string[] = [];

@@ -94,8 +94,8 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     patches: [
       {
         file: 'core/raft/outbox',
-        find: 'case MessageType.values.TIMEOUT_NOW:',
-        replace: 'case MessageType.values.TIMEOUT_NOW:\n        case MessageType.values.VOTE_RESPONSE:',
+        find: 'case RaftMessageType.values.TIMEOUT_NOW:',
+        replace: 'case RaftMessageType.values.TIMEOUT_NOW:\n        case RaftMessageType.values.VOTE_RESPONSE:',
       },
     ],
     checkers: ['raft'],

@@ -6,7 +6,7 @@ import type { Machine } from '../../../core/machine/machine.ts';
 import type { NodeWal } from '../../../core/node/deps.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
-import { type Message, MessageType } from '../../../core/raft/messages.ts';
+import { type Message, RaftMessageType } from '../../../core/raft/messages.ts';
 import type { WatchResponse } from '../../../core/wire/messages.ts';
 import type { Member } from './member.ts';
 
@@ -38,7 +38,7 @@ export interface Bug {
   commitLosesKeys?: boolean;
 }
 
-const { APPEND, PRE_VOTE, VOTE, VOTE_RESPONSE } = MessageType.values;
+const { APPEND, PRE_VOTE, VOTE, VOTE_RESPONSE } = RaftMessageType.values;
 
 /** Returns `inner` with some of its methods replaced. */
 function withOverrides<T extends object>(inner: T, overrides: Partial<T>): T {

@@ -4,10 +4,10 @@ import { describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { rosterError } from '../../../core/errors.ts';
-import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { type Message, newMessage, RaftMessageType } from '../../../core/raft/messages.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { WatchResponse } from '../../../core/wire/messages.ts';
-import { type Entry, EntryType, type InternalRequest } from '../../../core/wire/stored.ts';
+import { EntryType, type InternalRequest, type LogEntry } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { Model } from '../../core/apply/model.ts';
 import { scaleRuns } from '../../support/tier.ts';
@@ -22,14 +22,14 @@ import { Simulation } from './simulation.ts';
 import { type AppliedEntry, StateCheck } from './state-check.ts';
 import { WatchLog } from './watch-check.ts';
 
-const { APPEND_RESPONSE, HEARTBEAT, VOTE_RESPONSE } = MessageType.values;
+const { APPEND_RESPONSE, HEARTBEAT, VOTE_RESPONSE } = RaftMessageType.values;
 const EMPTY_LOG = { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] };
 
-function entry(index: number, term: number, text = `${index}`): Entry {
+function entry(index: number, term: number, text = `${index}`): LogEntry {
   return { index, term, type: EntryType.values.NORMAL, data: new Uint8Array(Buffer.from(text)) };
 }
 
-function message(type: MessageType, from: bigint, to: bigint, term: number, index = 0): Message {
+function message(type: RaftMessageType, from: bigint, to: bigint, term: number, index = 0): Message {
   return { ...newMessage(type, to, term), from, index };
 }
 

@@ -15,10 +15,10 @@ import type { ConfState } from '../../../core/raft/messages.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import type { LeaseTimeToLiveResponse } from '../../../core/wire/messages.ts';
 import {
-  type Entry,
   type HardState,
   type InternalRequest,
   type LeaseCheckpoint,
+  type LogEntry,
   MemberChange,
 } from '../../../core/wire/stored.ts';
 import type { Host } from './host.ts';
@@ -53,7 +53,7 @@ export class ObservedWal implements NodeWal {
     return this.#inner.isOutOfSpace;
   }
 
-  append(entries: readonly Entry[], hardState: HardState | undefined, done: Done): void {
+  append(entries: readonly LogEntry[], hardState: HardState | undefined, done: Done): void {
     const { id } = this.#member;
     this.#host.raft.onAppend(id, entries, hardState);
     this.#inner.append(entries, hardState, (error) => {

@@ -4,13 +4,13 @@
  */
 
 import type { RecoveredLog } from '../../../core/node/deps.ts';
-import type { NodeStatus } from '../../../core/node/node.ts';
-import { type Message, MessageType } from '../../../core/raft/messages.ts';
+import type { RaftNodeStatus } from '../../../core/node/node.ts';
+import { type Message, RaftMessageType } from '../../../core/raft/messages.ts';
 import { crc32 } from '../../../core/util/crc32.ts';
-import { type Entry, EntryType, type HardState } from '../../../core/wire/stored.ts';
+import { EntryType, type HardState, type LogEntry } from '../../../core/wire/stored.ts';
 import { check } from './violation.ts';
 
-const { APPEND, APPEND_RESPONSE, HEARTBEAT, VOTE_RESPONSE } = MessageType.values;
+const { APPEND, APPEND_RESPONSE, HEARTBEAT, VOTE_RESPONSE } = RaftMessageType.values;
 const CHECKER_NAME = 'raft';
 
 /** A member's log as submitted to its disk, and how much of it is durable. */
@@ -19,7 +19,7 @@ class LogView {
   prevTerm = 0;
   terms: number[] = [];
   /** The configuration changes in the log, oldest first. */
-  changes: Entry[] = [];
+  changes: LogEntry[] = [];
   durableIndex = 0;
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   /** Writes that are not yet durable, oldest first. */
@@ -39,7 +39,7 @@ class LogView {
     return this.terms[index - this.prevIndex - 1];
   }
 
-  push(entry: Entry): void {
+  push(entry: LogEntry): void {
     this.terms.push(entry.term);
     if (entry.type === EntryType.values.CONF_CHANGE) this.changes.push(entry);
   }
@@ -128,7 +128,7 @@ export class RaftCheck {
   }
 
   /** Records the start of a write. `onPersisted` must follow for each write, in order. */
-  onAppend(id: bigint, entries: readonly Entry[], hardState: HardState | undefined): void {
+  onAppend(id: bigint, entries: readonly LogEntry[], hardState: HardState | undefined): void {
     const log = this.#requireLog(id);
     if (hardState !== undefined) this.#checkHardState(id, log, hardState);
     const first = entries[0];
@@ -238,7 +238,7 @@ export class RaftCheck {
   }
 
   /** Checks the status that a member reports after each task. */
-  status(status: NodeStatus): void {
+  status(status: RaftNodeStatus): void {
     const log = this.#requireLog(status.id);
     const { id, term, commitIndex, appliedIndex } = status;
     check(
@@ -268,7 +268,7 @@ export class RaftCheck {
   }
 
   /** Returns the configuration changes after `index` from all logs. */
-  listChangesAfter(index: number): Entry[] {
+  listChangesAfter(index: number): LogEntry[] {
     const changes = [...this.#logs.values()].flatMap((log) => log.changes.filter((entry) => entry.index > index));
     return changes.sort((a, b) => a.index - b.index);
   }
@@ -287,7 +287,7 @@ export class RaftCheck {
   }
 
   /** Log Matching: entries with the same index and term are identical, as are all preceding entries. */
-  #checkLogMatching({ index, term, type, data }: Entry, prevTerm: number | undefined): void {
+  #checkLogMatching({ index, term, type, data }: LogEntry, prevTerm: number | undefined): void {
     const digest = crc32(data) ^ type;
     this.#entries[index] ??= [];
     const entriesAtIndex = this.#entries[index];

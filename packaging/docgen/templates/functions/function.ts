@@ -1,10 +1,10 @@
 /** Describes a template function. A test renders every example and compares the names with the function tables. */
 
 /** `ctmpl` is a Go template in consul-template's dialect. */
-export type Language = 'go' | 'handlebars' | 'ctmpl';
+export type TemplateLanguage = 'go' | 'handlebars' | 'ctmpl';
 
 export interface Example {
-  readonly templates: Readonly<Partial<Record<Language, string>>>;
+  readonly templates: Readonly<Partial<Record<TemplateLanguage, string>>>;
   readonly output: string;
 }
 

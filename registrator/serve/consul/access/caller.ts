@@ -9,10 +9,10 @@ import { absent, del, get, present } from '../../../../client/kv/txn.ts';
 import { isPermanent, RosterError, rosterError } from '../../../../core/errors.ts';
 import type { RequestOp } from '../../../../core/wire/messages.ts';
 import { RequestError } from '../../../request-error.ts';
-import { packOps, type Span, toTarget } from './transactions.ts';
+import { type KeySelector, packOps, toTarget } from './transactions.ts';
 
-export interface Access {
-  readonly span: Span;
+export interface KeyAccess {
+  readonly span: KeySelector;
   readonly writes: boolean;
 }
 
@@ -98,7 +98,7 @@ export class Caller {
    * Tests permissions with a no-op transaction: the store checks permissions even when the comparison fails. If
    * `accesses` is empty, only verifies the token. Rejects with a {@link RequestError} if the token is invalid.
    */
-  async isAllowed(accesses: readonly Access[], options?: CallOptions): Promise<boolean> {
+  async isAllowed(accesses: readonly KeyAccess[], options?: CallOptions): Promise<boolean> {
     const success = packOps(accesses.map(toRequestOp), 2);
     if (success === undefined) throw new RequestError(413, 'Transaction contains too many operations for the store');
     const compare = accesses.slice(0, 1).flatMap(({ span: { key } }) => [absent(key), present(key)]);
@@ -116,20 +116,20 @@ export class Caller {
   }
 
   /** @throws RequestError if the token is invalid or permission is denied */
-  async check(accesses: readonly Access[], options?: CallOptions): Promise<void> {
+  async check(accesses: readonly KeyAccess[], options?: CallOptions): Promise<void> {
     if (!(await this.isAllowed(accesses, options))) throw new RequestError(403, 'Permission denied');
   }
 }
 
-export function keyAccess(key: string, writes: boolean): Access {
+export function keyAccess(key: string, writes: boolean): KeyAccess {
   return { span: { key, isPrefix: false }, writes };
 }
 
-export function prefixAccess(key: string, writes: boolean): Access {
+export function prefixAccess(key: string, writes: boolean): KeyAccess {
   return { span: { key, isPrefix: true }, writes };
 }
 
 /** Uses a delete to test write permission because, unlike puts, deletes may overlap within a transaction. */
-function toRequestOp({ span, writes }: Access): RequestOp {
+function toRequestOp({ span, writes }: KeyAccess): RequestOp {
   return writes ? del(toTarget(span)) : get(toTarget(span), { count_only: true });
 }

@@ -10,7 +10,7 @@ import type { Credentials } from '../../../../client/transport/login.ts';
 import { isTransient, RosterError } from '../../../../core/errors.ts';
 import { ScheduledTask } from '../../../../lib/async/scheduled-task.ts';
 import { RequestError } from '../../../request-error.ts';
-import { type Access, Caller } from './caller.ts';
+import { Caller, type KeyAccess } from './caller.ts';
 import { Grants } from './grants.ts';
 import { deriveIdentity, extractToken, isApiToken, parseCredentials } from './token.ts';
 
@@ -29,7 +29,7 @@ export interface CallerCacheOptions {
   readonly requireToken: boolean;
 }
 
-type AccessLister = () => Promise<readonly Access[]> | readonly Access[];
+type AccessLister = () => Promise<readonly KeyAccess[]> | readonly KeyAccess[];
 
 interface CachedCaller {
   readonly caller: Caller;
@@ -76,7 +76,7 @@ export class CallerCache {
    * Returns undefined for an anonymous request.
    * @throws RequestError if the request is not authorized
    */
-  async check(context: Context, accesses: readonly Access[]): Promise<Caller | undefined> {
+  async check(context: Context, accesses: readonly KeyAccess[]): Promise<Caller | undefined> {
     const token = extractToken(context);
     if (token === undefined || !(await this.#readAuthStatus())) {
       this.#checkAnonymous(token);

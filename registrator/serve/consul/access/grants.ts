@@ -1,5 +1,5 @@
 /** The accesses that the store has granted to one caller, for reuse while it is unreachable. */
-import type { Access } from './caller.ts';
+import type { KeyAccess } from './caller.ts';
 
 /** Maximum number of cached grants per caller. */
 export const GRANTS_MAX = 5_000;
@@ -7,11 +7,11 @@ const ACCESSES_PER_CHECK = 100;
 
 interface Grant {
   /** Undefined for the grant that every accepted token has. */
-  readonly access: Access | undefined;
+  readonly access: KeyAccess | undefined;
   readonly grantedMs: number;
 }
 
-const toKey = (access: Access | undefined): string => JSON.stringify(access ?? null);
+const toKey = (access: KeyAccess | undefined): string => JSON.stringify(access ?? null);
 
 export class Grants {
   /** Oldest first. */
@@ -22,7 +22,7 @@ export class Grants {
   }
 
   /** Returns the age of the oldest of these grants, or undefined if one is missing. */
-  readAgeMs(accesses: readonly Access[]): number | undefined {
+  readAgeMs(accesses: readonly KeyAccess[]): number | undefined {
     let oldestMs = Number.POSITIVE_INFINITY;
     for (const access of [undefined, ...accesses]) {
       const grant = this.#grants.get(toKey(access));
@@ -32,7 +32,7 @@ export class Grants {
     return performance.now() - oldestMs;
   }
 
-  add(accesses: readonly Access[]): void {
+  add(accesses: readonly KeyAccess[]): void {
     for (const access of [...accesses, undefined]) {
       this.#grants.delete(toKey(access));
       this.#grants.set(toKey(access), { access, grantedMs: performance.now() });
@@ -40,7 +40,7 @@ export class Grants {
     }
   }
 
-  delete(accesses: readonly Access[]): void {
+  delete(accesses: readonly KeyAccess[]): void {
     for (const access of accesses) this.#grants.delete(toKey(access));
   }
 
@@ -49,7 +49,7 @@ export class Grants {
   }
 
   /** Drops the grants that `isAllowed` denies. Calls it at least once, and rejects if it does. */
-  async prune(isAllowed: (accesses: readonly Access[]) => Promise<boolean>): Promise<void> {
+  async prune(isAllowed: (accesses: readonly KeyAccess[]) => Promise<boolean>): Promise<void> {
     const accesses = [...this.#grants.values()].flatMap(({ access }) => access ?? []);
     do {
       const batch = accesses.splice(0, ACCESSES_PER_CHECK);

@@ -2,15 +2,15 @@
 
 import { buildEntries } from '../../../layouts/entries.ts';
 import type { Layout } from '../../../layouts/layout.ts';
-import type { Service } from '../../../service/service.ts';
+import type { AgentService } from '../../../service/service.ts';
 import { withoutImplicitLayout } from '../../../write/permissions/permitted-layouts.ts';
-import { type Access, keyAccess, prefixAccess } from './caller.ts';
+import { type KeyAccess, keyAccess, prefixAccess } from './caller.ts';
 
 export function listServiceAccesses(
-  services: readonly Service[],
+  services: readonly AgentService[],
   layouts: readonly Layout[],
   writes: boolean,
-): Access[] {
+): KeyAccess[] {
   return services.flatMap((service) => {
     const keys = [...buildEntries([{ ...service, state: 'up' }], withoutImplicitLayout(layouts)).keys()];
     // If no layout writes the service, require access to every layout instead of allowing all users.
@@ -19,6 +19,6 @@ export function listServiceAccesses(
 }
 
 /** Lists the permissions required by requests that affect all services. */
-export function listLayoutAccesses(layouts: readonly Layout[], writes: boolean): Access[] {
+export function listLayoutAccesses(layouts: readonly Layout[], writes: boolean): KeyAccess[] {
   return withoutImplicitLayout(layouts).map(({ root }) => prefixAccess(root, writes));
 }

@@ -3,12 +3,12 @@
  * operation limit.
  */
 import { prefixRange } from '../../../../client/kv/key.ts';
-import { del, type Target } from '../../../../client/kv/txn.ts';
+import { del, type TxnTarget } from '../../../../client/kv/txn.ts';
 import { prefixEnd, utf8ToByteString } from '../../../../core/util/bytes.ts';
 import type { RequestOp, ResponseOp } from '../../../../core/wire/messages.ts';
 
 /** A single key or a prefix. */
-export interface Span {
+export interface KeySelector {
   readonly key: string;
   readonly isPrefix: boolean;
 }
@@ -16,7 +16,7 @@ export interface Span {
 /** etcd's default limit on operations per transaction. A nested transaction gets whatever its parent does not use. */
 const OPS_MAX = 128;
 
-export function toTarget({ key, isPrefix }: Span): Target {
+export function toTarget({ key, isPrefix }: KeySelector): TxnTarget {
   return isPrefix ? prefixRange(key) : key;
 }
 

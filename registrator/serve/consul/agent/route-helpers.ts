@@ -7,7 +7,7 @@ import type { HostChecks } from '../../../sources/api/host-checks.ts';
 import type { Registrations } from '../../../sources/api/registrations.ts';
 import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import type { ListMembers } from '../catalog/access.ts';
-import type { Fields } from '../filter/filter.ts';
+import type { FilterFields } from '../filter/filter.ts';
 import type { BlockingQueryLimiter } from '../protocol/blocking-query-limiter.ts';
 import { readFilter } from '../protocol/query.ts';
 import type { LocalServices } from './local-services.ts';
@@ -29,7 +29,7 @@ export interface AgentRouteDeps {
 }
 
 /** Returns the entries that match `?filter=`, as an object keyed by name. */
-export function filterEntries(context: Context, fields: Fields, entries: readonly [string, object][]): object {
+export function filterEntries(context: Context, fields: FilterFields, entries: readonly [string, object][]): object {
   const kept = new Set(readFilter(context, fields)(entries.map(([, value]) => value)));
   return Object.fromEntries(entries.filter(([, value]) => kept.has(value)));
 }

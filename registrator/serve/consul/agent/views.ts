@@ -10,13 +10,13 @@ import {
   resolveConsulMeta,
 } from '../../../../model/services/consul-view.ts';
 import { parseWeightAttribute } from '../../../../model/services/instance.ts';
-import type { Service } from '../../../service/service.ts';
+import type { AgentService } from '../../../service/service.ts';
 import type { RegisteredService } from '../../../sources/api/registrations.ts';
 import { toHostCheckView } from '../protocol/views.ts';
 
 /** A service on this agent. `registered` is undefined for containers and services from native files. */
 export interface LocalService {
-  readonly service: Service;
+  readonly service: AgentService;
   readonly registered: RegisteredService | undefined;
 }
 
@@ -48,7 +48,7 @@ export function aggregateStatus({ service, registered }: LocalService): CheckSta
   return findWorstStatus([{ status: computeConsulStatus(service) }, ...warning]);
 }
 
-function buildStateChecks(service: Service): CheckResult[] {
+function buildStateChecks(service: AgentService): CheckResult[] {
   const checks = listStateChecks(service, service.reason);
   if (service.delayedUntil !== undefined && service.state === 'failing') {
     return checks.map((check) => ({ ...check, output: service.failures?.[0]?.output ?? '' }));

@@ -2,7 +2,7 @@
 
 import { type CatalogNode, resolveNodeName } from '../../../../model/fleet/catalog-node.ts';
 import {
-  type Entry,
+  type ConsulEntry,
   isPassing,
   listServerInstances,
   SERVER_SERVICE,
@@ -23,14 +23,14 @@ import type { Instance } from '../../../../model/services/instance.ts';
 import type { Catalog } from '../../../catalog/catalog.ts';
 import type { NodeDirectory } from '../../../catalog/nodes.ts';
 import { CATALOG_FIELDS, CHECK_FIELDS, HEALTH_FIELDS, NODE_FIELDS, SERVICE_FIELDS } from '../filter/fields.ts';
-import type { Fields } from '../filter/filter.ts';
+import type { FilterFields } from '../filter/filter.ts';
 import type { TopicIndexes } from './indexes.ts';
-import type { Result } from './serialize.ts';
+import type { CatalogResult } from './serialize.ts';
 import type { EntryResult } from './serialize-entries.ts';
 import type { ServicesResult } from './serialize-services.ts';
 import { nodeTopic, serviceTopic, stateTopic, type Topic } from './topics.ts';
 
-export interface Query {
+export interface CatalogQuery {
   readonly catalog: Catalog;
   readonly nodes: NodeDirectory;
   readonly datacenter: string;
@@ -46,22 +46,22 @@ export interface Query {
   readonly onlyPassing: boolean;
 }
 
-export interface Endpoint {
+export interface CatalogEndpoint {
   /** The path parameter, as named in Consul's "Missing ..." error. */
   readonly subject?: 'service name' | 'node name' | 'check state';
-  readonly fields: Fields;
+  readonly fields: FilterFields;
   readonly supportsPassing?: true;
   topic(subject: string): Topic;
   /** Takes a snapshot, from which the rows may be computed later. */
-  read(query: Query): Result | EntryResult | ServicesResult;
+  read(query: CatalogQuery): CatalogResult | EntryResult | ServicesResult;
 }
 
 const BY_SERVICE = { subject: 'service name', topic: serviceTopic } as const;
 const BY_NODE = { subject: 'node name', topic: nodeTopic } as const;
 /** Roster has no service mesh, so no service has a proxy. */
-const CONNECT_ENDPOINT: Endpoint = { ...BY_SERVICE, fields: HEALTH_FIELDS, read: () => ({ rows: [] }) };
+const CONNECT_ENDPOINT: CatalogEndpoint = { ...BY_SERVICE, fields: HEALTH_FIELDS, read: () => ({ rows: [] }) };
 
-export const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
+export const ENDPOINTS: Readonly<Record<string, CatalogEndpoint>> = {
   '/catalog/services': { topic: () => 'registrations', fields: CATALOG_FIELDS, read: readServices },
   '/catalog/service': { ...BY_SERVICE, fields: CATALOG_FIELDS, read: readService },
   '/catalog/nodes': { topic: () => 'nodes', fields: NODE_FIELDS, read: readNodes },
@@ -75,9 +75,9 @@ export const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
   '/health/connect': CONNECT_ENDPOINT,
 };
 
-function readServices(query: Query): ServicesResult {
+function readServices(query: CatalogQuery): ServicesResult {
   const { catalog, indexes, nodeMeta, datacenter } = query;
-  const toRows = (entry: Entry) => (hasMeta(entry.node, nodeMeta) ? [toCatalogView(entry, datacenter)] : []);
+  const toRows = (entry: ConsulEntry) => (hasMeta(entry.node, nodeMeta) ? [toCatalogView(entry, datacenter)] : []);
   return {
     names: [...new Set([SERVER_SERVICE, ...catalog.listNames()])],
     readIndex: (name) => indexes.get(serviceTopic(name)),
@@ -85,25 +85,26 @@ function readServices(query: Query): ServicesResult {
   };
 }
 
-function readService(query: Query): EntryResult {
+function readService(query: CatalogQuery): EntryResult {
   return { entries: selectEntries(query), toRow: (entry) => toCatalogView(entry, query.datacenter) };
 }
 
-function readServiceHealth(query: Query): EntryResult {
+function readServiceHealth(query: CatalogQuery): EntryResult {
   const { onlyPassing, datacenter } = query;
-  const toRow = (entry: Entry) => (onlyPassing && !isPassing(entry) ? undefined : toHealthView(entry, datacenter));
+  const toRow = (entry: ConsulEntry) =>
+    onlyPassing && !isPassing(entry) ? undefined : toHealthView(entry, datacenter);
   return { entries: selectEntries(query), toRow };
 }
 
-function readServiceChecks(query: Query): Result {
+function readServiceChecks(query: CatalogQuery): CatalogResult {
   return { rows: sortChecks(selectEntries(query).flatMap(toServiceCheckViews)) };
 }
 
-function readNodes(query: Query): Result {
+function readNodes(query: CatalogQuery): CatalogResult {
   return { rows: lazyFlatMap(selectNodes(query), (node) => [toNodeView(node, query.datacenter)]) };
 }
 
-function readNodeServices(query: Query) {
+function readNodeServices(query: CatalogQuery) {
   const node = query.nodes.get(query.subject);
   return {
     rows: lazyFlatMap(node ? sortEntries(listEntries(query, node)) : [], ({ instance }) => [toServiceView(instance)]),
@@ -112,18 +113,18 @@ function readNodeServices(query: Query) {
   };
 }
 
-function readNode(query: Query): Result<{ ID: string }> {
+function readNode(query: CatalogQuery): CatalogResult<{ ID: string }> {
   if (query.nodes.get(query.subject) === undefined) return { rows: [], assemble: () => null };
   const { rows, assemble } = readNodeServices(query);
   return { rows, assemble: (services) => assemble(Object.fromEntries(services.map((each) => [each.ID, each]))) };
 }
 
-function readNodeChecks(query: Query): Result {
+function readNodeChecks(query: CatalogQuery): CatalogResult {
   const node = query.nodes.get(query.subject);
   return { rows: node ? listChecks(node, listEntries(query, node)) : [] };
 }
 
-function readChecksInState(query: Query): Result {
+function readChecksInState(query: CatalogQuery): CatalogResult {
   const groups = selectNodes(query).map((node) => ({ node, entries: listEntries(query, node) }));
   const matchesState = ({ Status }: CheckView): boolean => query.subject === 'any' || query.subject === Status;
   // Consul's Go watch package, which Traefik uses, ignores unchanged bodies. Instances without checks have no rows, so
@@ -135,26 +136,26 @@ function readChecksInState(query: Query): Result {
 
 function listChecks(
   node: CatalogNode,
-  entries: Entry[],
+  entries: ConsulEntry[],
   predicate = (_check: CheckView) => true,
 ): readonly CheckView[] {
   return sortChecks([...toNodeCheckViews(node), ...entries.flatMap(toServiceCheckViews)].filter(predicate));
 }
 
-function listEntries({ nodes }: Query, node: CatalogNode): Entry[] {
+function listEntries({ nodes }: CatalogQuery, node: CatalogNode): ConsulEntry[] {
   return [...nodes.listInstances(node), ...listServerInstances(node)].map((instance) => ({ node, instance }));
 }
 
-function selectNodes({ nodes, nodeMeta }: Query): readonly CatalogNode[] {
+function selectNodes({ nodes, nodeMeta }: CatalogQuery): readonly CatalogNode[] {
   const found = nodes.listAll().filter((node) => hasMeta(node, nodeMeta));
   return sortBy(found, ({ name }) => name);
 }
 
-function hasMeta({ meta }: CatalogNode, wanted: Query['nodeMeta']): boolean {
+function hasMeta({ meta }: CatalogNode, wanted: CatalogQuery['nodeMeta']): boolean {
   return wanted.every(([key, value]) => meta[key] === value);
 }
 
-function selectEntries({ catalog, nodes, services, tags, nodeMeta }: Query): readonly Entry[] {
+function selectEntries({ catalog, nodes, services, tags, nodeMeta }: CatalogQuery): readonly ConsulEntry[] {
   const matches = (instance: Instance): boolean =>
     tags.every((tag) => instance.tags.some((own) => own.toLowerCase() === tag.toLowerCase())) &&
     nodeMeta.every(([key, value]) => nodes.get(resolveNodeName(instance))?.meta[key] === value);

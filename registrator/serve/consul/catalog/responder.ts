@@ -18,7 +18,7 @@ import {
 } from '../protocol/query.ts';
 import { type AccessDeps, listReadableNameVariants } from './access.ts';
 import { TopicIndexes } from './indexes.ts';
-import type { Endpoint, Query } from './queries.ts';
+import type { CatalogEndpoint, CatalogQuery } from './queries.ts';
 import { ResponseCache } from './response-cache.ts';
 import { SendBudget } from './send-budget.ts';
 import { type EncodedResponse, serialize } from './serialize.ts';
@@ -35,7 +35,7 @@ export interface CatalogRouteDeps extends AccessDeps {
   readonly waits: BlockingQueryLimiter;
 }
 
-export class Responder {
+export class CatalogResponder {
   readonly #deps: CatalogRouteDeps;
   readonly #cache = new ResponseCache<EncodedResponse>();
   readonly #sendBudget = new SendBudget();
@@ -51,7 +51,7 @@ export class Responder {
   }
 
   /** @throws RequestError if the query is invalid or cannot be served */
-  async respond(context: Context, endpoint: Endpoint, subject: string): Promise<Response> {
+  async respond(context: Context, endpoint: CatalogEndpoint, subject: string): Promise<Response> {
     const { catalog, nodes, waits } = this.#deps;
     const { req } = context;
     const onlyPassing = endpoint.supportsPassing === true && readFlag(context, 'passing');
@@ -122,8 +122,8 @@ export class Responder {
 
   #build(
     context: Context,
-    endpoint: Endpoint,
-    selection: Pick<Query, 'index' | 'indexes' | 'subject' | 'services' | 'onlyPassing'>,
+    endpoint: CatalogEndpoint,
+    selection: Pick<CatalogQuery, 'index' | 'indexes' | 'subject' | 'services' | 'onlyPassing'>,
     isAbandoned: () => boolean,
     previous: Promise<EncodedResponse> | undefined,
   ): Promise<EncodedResponse> {

@@ -4,11 +4,11 @@ import { RequestError } from '../../../request-error.ts';
 import { getDatacenter } from '../protocol/datacenter.ts';
 import { consulJson } from '../protocol/views.ts';
 import { ENDPOINTS } from './queries.ts';
-import { type CatalogRouteDeps, Responder } from './responder.ts';
+import { CatalogResponder, type CatalogRouteDeps } from './responder.ts';
 
 export function createCatalogRoutes(deps: CatalogRouteDeps): Hono {
   const app = new Hono().basePath('/v1');
-  const responder = new Responder(deps);
+  const responder = new CatalogResponder(deps);
   app.get('/catalog/datacenters', (context) => consulJson(context, [getDatacenter(context)]));
   for (const [path, endpoint] of Object.entries(ENDPOINTS)) {
     const { subject } = endpoint;

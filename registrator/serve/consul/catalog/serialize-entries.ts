@@ -2,7 +2,7 @@
  * Encodes a service's instances, copying unchanged rows from the previous response to the same query. Instances and
  * nodes are immutable, so a row is unchanged if both are the same objects.
  */
-import type { Entry } from '../../../../model/fleet/consul-entries.ts';
+import type { ConsulEntry } from '../../../../model/fleet/consul-entries.ts';
 import type { Pacer } from '../../http/pacer.ts';
 import type { EntrySelector } from '../filter/filter.ts';
 import { BATCH_ROWS, type EncodedResponse } from './serialize.ts';
@@ -13,9 +13,9 @@ const NO_ROW = Buffer.alloc(0);
 const [OPEN_BRACKET, COMMA] = Buffer.from('[,');
 
 export interface EntryResult {
-  readonly entries: readonly Entry[];
+  readonly entries: readonly ConsulEntry[];
   /** Must depend only on the entry and the query's parameters. Returns undefined to omit the entry. */
-  toRow(entry: Entry): object | undefined;
+  toRow(entry: ConsulEntry): object | undefined;
 }
 
 export async function serializeEntries(
@@ -44,10 +44,10 @@ export async function serializeEntries(
   return { body, byteLength: body.length + entries.length * ROW_INDEX_BYTES, rows: { entries, offsets } };
 }
 
-function indexRows(response: EncodedResponse | undefined): (entry: Entry) => Buffer | undefined {
+function indexRows(response: EncodedResponse | undefined): (entry: ConsulEntry) => Buffer | undefined {
   if (response?.rows === undefined) return () => undefined;
   const { entries, offsets } = response.rows;
-  const positions = new Map<Entry['instance'], number>();
+  const positions = new Map<ConsulEntry['instance'], number>();
   for (const [at, { instance }] of entries.entries()) positions.set(instance, at);
   return ({ instance, node }) => {
     const at = positions.get(instance);

@@ -1,7 +1,7 @@
 /** Encodes the tags of all services, recomputing only the services that have changed since the previous response. */
 import type { Pacer } from '../../http/pacer.ts';
 import type { EntrySelector } from '../filter/filter.ts';
-import { type EncodedResponse, inBatches, type ServiceSummary } from './serialize.ts';
+import { type EncodedResponse, type IndexedTags, inBatches } from './serialize.ts';
 
 /** The approximate memory that one summary takes, apart from its text. */
 const SUMMARY_BYTES = 150;
@@ -21,7 +21,7 @@ export async function serializeServices(
   pacer: Pacer,
   previous: EncodedResponse | undefined,
 ): Promise<EncodedResponse> {
-  const summarize = async (name: string): Promise<ServiceSummary> => {
+  const summarize = async (name: string): Promise<IndexedTags> => {
     const index = readIndex(name);
     let tags: Set<string> | undefined;
     for (const batch of inBatches(readRows(name))) {
@@ -33,7 +33,7 @@ export async function serializeServices(
     }
     return { index, tags: tags && [...tags] };
   };
-  const summaries = new Map<string, ServiceSummary>();
+  const summaries = new Map<string, IndexedTags>();
   for (const name of names.toSorted()) {
     const known = previous?.summaries?.get(name);
     summaries.set(name, known?.index === readIndex(name) ? known : await summarize(name));

@@ -1,18 +1,18 @@
 /** Filters and encodes a query result in batches, yielding to the event loop between them. */
-import type { Entry } from '../../../../model/fleet/consul-entries.ts';
+import type { ConsulEntry } from '../../../../model/fleet/consul-entries.ts';
 import type { Pacer } from '../../http/pacer.ts';
 import type { EntrySelector } from '../filter/filter.ts';
 
 export const BATCH_ROWS = 500;
 
-export interface Result<Row extends object = object> {
+export interface CatalogResult<Row extends object = object> {
   /** The rows to which `?filter` applies. */
   readonly rows: Iterable<Row>;
   /** Builds the response from the selected rows. By default, the response is an array of the rows. */
   assemble?(rows: Row[]): unknown;
 }
 
-export interface ServiceSummary {
+export interface IndexedTags {
   readonly index: number;
   /** Undefined if the query selects none of the service's instances. */
   readonly tags: readonly string[] | undefined;
@@ -24,12 +24,12 @@ export interface EncodedResponse {
   /** Includes the memory of the other fields. */
   readonly byteLength: number;
   /** Each entry's row spans two consecutive offsets in the body, and starts with a separator unless it is empty. */
-  readonly rows?: { readonly entries: readonly Entry[]; readonly offsets: Uint32Array };
-  readonly summaries?: ReadonlyMap<string, ServiceSummary>;
+  readonly rows?: { readonly entries: readonly ConsulEntry[]; readonly offsets: Uint32Array };
+  readonly summaries?: ReadonlyMap<string, IndexedTags>;
 }
 
 export async function serialize(
-  result: Result,
+  result: CatalogResult,
   select: EntrySelector,
   isPretty: boolean,
   pacer: Pacer,

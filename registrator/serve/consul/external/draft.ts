@@ -13,8 +13,8 @@ import { parseConsulRegistration } from '../../../definitions/consul/form.ts';
 import { toStoreId } from '../../../definitions/consul/store-id.ts';
 import { HostState } from '../../../health/host-state.ts';
 import { RequestError } from '../../../request-error.ts';
-import type { Service } from '../../../service/service.ts';
-import type { Deregistration, ExternalCheck, Registration } from './request.ts';
+import type { AgentService } from '../../../service/service.ts';
+import type { Deregistration, ExternalCheck, ExternalRegistration } from './request.ts';
 
 /** Maximum number of checks per external node or instance. Checks accumulate across requests. */
 export const EXTERNAL_CHECKS_MAX = 100;
@@ -23,7 +23,7 @@ const READ_ONLY_FIELDS = new Set(['createindex', 'modifyindex', 'contenthash', '
 
 export interface InstanceEdit {
   readonly before: ListedInstance | undefined;
-  readonly after: Service | undefined;
+  readonly after: AgentService | undefined;
 }
 
 export class NodeDraft {
@@ -36,7 +36,7 @@ export class NodeDraft {
    * The new state of each instance that the request modifies, excluding node checks. A new instance is stored under the
    * key `undefined`.
    */
-  readonly #edits = new Map<ListedInstance | undefined, Service | undefined>();
+  readonly #edits = new Map<ListedInstance | undefined, AgentService | undefined>();
   #checks: readonly CheckResult[];
 
   constructor(name: string, facts: NodeFacts) {
@@ -53,7 +53,7 @@ export class NodeDraft {
   }
 
   /** @throws RequestError if the request is invalid or conflicts with an agent */
-  async register(request: Registration): Promise<void> {
+  async register(request: ExternalRegistration): Promise<void> {
     const { agent, instances } = this.#facts;
     const { service, checks, skipnodeupdate: keepsNode } = request;
     const isManaged = agent !== undefined || instances.length > this.#storedInstances.length;
@@ -82,7 +82,10 @@ export class NodeDraft {
     }
   }
 
-  async #putService(input: NonNullable<Registration['service']>, nodeAddress: string | undefined): Promise<void> {
+  async #putService(
+    input: NonNullable<ExternalRegistration['service']>,
+    nodeAddress: string | undefined,
+  ): Promise<void> {
     const { service: name, ...rest } = input;
     const address = input.address || nodeAddress;
     if (address === undefined) throw new RequestError(500, 'Must provide address');
@@ -141,12 +144,12 @@ export class NodeDraft {
     for (const instance of this.#storedInstances) this.#edits.set(instance, this.#read(instance));
   }
 
-  #read(stored: ListedInstance): Service {
+  #read(stored: ListedInstance): AgentService {
     const { host, ...instance } = stored;
     return this.#edits.get(stored) ?? { ...instance, state: (host ?? instance).state, ...this.#ownership };
   }
 
-  get #ownership(): Pick<Service, 'node' | 'origin'> {
+  get #ownership(): Pick<AgentService, 'node' | 'origin'> {
     return { node: this.name, origin: formatOrigin(this.name) };
   }
 
@@ -157,7 +160,7 @@ export class NodeDraft {
   }
 
   /** Records written before version 0.3.0, and records in the `address` layout, have only a store ID. */
-  #hasId(instance: ListedInstance | Service, id: string): boolean {
+  #hasId(instance: ListedInstance | AgentService, id: string): boolean {
     return instance.consul?.id === id || instance.id === id || instance.id === toStoreId(this.name, id, instance.port);
   }
 }
@@ -172,14 +175,14 @@ function addCheck(checks: readonly CheckResult[], check: CheckResult): readonly 
   throw new RequestError(400, `an external node or service is limited to ${EXTERNAL_CHECKS_MAX} checks`);
 }
 
-function withDetails(service: Service, change: Partial<ConsulDetails>): Service {
+function withDetails(service: AgentService, change: Partial<ConsulDetails>): AgentService {
   const consul = { ...service.consul!, ...change };
   const state = findWorstStatus(consul.checks) === 'critical' ? 'failing' : 'up';
   return { ...service, consul, state: consul.isUnresolved ? 'starting' : state };
 }
 
 /** No agent owns the instance, so its hostname is resolved only at registration time. */
-async function withAddress(service: Service, address: string): Promise<Service> {
+async function withAddress(service: AgentService, address: string): Promise<AgentService> {
   const hostname = isInstanceAddress(address) ? undefined : address;
   const ip = hostname === undefined ? address : await resolveHostname(hostname, undefined);
   return withDetails({ ...service, ip: ip ?? service.ip }, { hostname, isUnresolved: ip === undefined || undefined });

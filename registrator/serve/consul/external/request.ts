@@ -55,11 +55,11 @@ export interface ExternalCheck {
   readonly result: CheckResult;
 }
 
-export type Registration = Omit<z.infer<typeof registration>, 'check' | 'checks'> & { checks: ExternalCheck[] };
+export type ExternalRegistration = Omit<z.infer<typeof registration>, 'check' | 'checks'> & { checks: ExternalCheck[] };
 export type Deregistration = z.infer<typeof deregistration>;
 
 /** @throws RequestError if the request is invalid */
-export async function readRegistration(context: Context): Promise<Registration> {
+export async function readRegistration(context: Context): Promise<ExternalRegistration> {
   const { check: single, checks, ...rest } = await readBody(context, registration);
   const { node, address, service } = rest;
   if (!address && !rest.skipnodeupdate)

@@ -18,7 +18,7 @@ import type { Layout } from '../../../layouts/layout.ts';
 import { hasRouteLayout, MISSING_ROUTE_LAYOUT } from '../../../layouts/route-layout.ts';
 import { RequestError } from '../../../request-error.ts';
 import { InvalidRouteLogger } from '../../../service/invalid-routes.ts';
-import type { Service } from '../../../service/service.ts';
+import type { AgentService } from '../../../service/service.ts';
 import { withPermittedLayouts } from '../../../write/permissions/permitted-layouts.ts';
 import { SerialQueue } from '../../http/pacer.ts';
 import type { Caller } from '../access/caller.ts';
@@ -151,6 +151,6 @@ export class ExternalWriter {
   }
 }
 
-function listVersions({ before, after }: InstanceEdit): Service[] {
+function listVersions({ before, after }: InstanceEdit): AgentService[] {
   return [...(before ? [{ ...before, origin: formatOrigin(resolveNodeName(before)) }] : []), ...(after ? [after] : [])];
 }

@@ -1,11 +1,11 @@
 /** The filterable fields for each entry type in Consul's API. */
-import type { Fields } from './filter.ts';
+import type { FilterFields } from './filter.ts';
 
 const stringMap = { values: 'text' } as const;
 const address = { Address: 'text', Port: 'int' } as const;
 const weights = { Passing: 'int', Warning: 'int' } as const;
 /** Roster has no service mesh, so these are always empty. */
-const proxy: Fields = {
+const proxy: FilterFields = {
   DestinationServiceName: 'text',
   DestinationServiceID: 'text',
   LocalServiceAddress: 'text',
@@ -15,7 +15,7 @@ const proxy: Fields = {
 };
 const connect = { Native: 'bool' } as const;
 
-export const CHECK_FIELDS: Fields = {
+export const CHECK_FIELDS: FilterFields = {
   Node: 'text',
   CheckID: 'text',
   Name: 'text',
@@ -28,7 +28,7 @@ export const CHECK_FIELDS: Fields = {
   ServiceTags: 'texts',
 };
 
-export const NODE_FIELDS: Fields = {
+export const NODE_FIELDS: FilterFields = {
   ID: 'text',
   Node: 'text',
   Address: 'text',
@@ -38,7 +38,7 @@ export const NODE_FIELDS: Fields = {
 };
 
 /** A service on a single node. Used for agent services, `catalog/node/NAME` and {@link HEALTH_FIELDS}. */
-export const SERVICE_FIELDS: Fields = {
+export const SERVICE_FIELDS: FilterFields = {
   Kind: 'text',
   ID: 'text',
   Service: 'text',
@@ -53,14 +53,14 @@ export const SERVICE_FIELDS: Fields = {
   Connect: connect,
 };
 
-export const HEALTH_FIELDS: Fields = {
+export const HEALTH_FIELDS: FilterFields = {
   Node: NODE_FIELDS,
   Service: SERVICE_FIELDS,
   Checks: { each: CHECK_FIELDS },
 };
 
 /** Entries of `catalog/service/NAME`. Newer Consul versions also filter `catalog/services` by these fields. */
-export const CATALOG_FIELDS: Fields = {
+export const CATALOG_FIELDS: FilterFields = {
   ID: 'text',
   Node: 'text',
   Address: 'text',

@@ -1,17 +1,24 @@
 /**
- * Evaluates filter expressions. Selectors refer to fields in the route's JSON response, and {@link Fields} lists the
- * ones that Consul supports. Entries may omit empty fields.
+ * Evaluates filter expressions. Selectors refer to fields in the route's JSON response, and {@link FilterFields}
+ * lists the ones that Consul supports. Entries may omit empty fields.
  */
 import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../../../lib/go-template/pattern.ts';
 import { startCpuTimer } from '../../../../lib/host/cpu-time.ts';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
-import { type Comparison, type Expression, FilterError, parseFilter } from './syntax.ts';
+import { type Expression, type FilterComparison, FilterError, parseFilter } from './syntax.ts';
 
 /** The type of a field. */
-export type Field = 'text' | 'int' | 'bool' | 'texts' | { readonly values: Field } | { readonly each: Fields } | Fields;
+type Field =
+  | 'text'
+  | 'int'
+  | 'bool'
+  | 'texts'
+  | { readonly values: Field }
+  | { readonly each: FilterFields }
+  | FilterFields;
 
 /** Describes an object's fields. `values` denotes a map with arbitrary keys, and `each` denotes a list of objects. */
-export interface Fields {
+export interface FilterFields {
   readonly [name: string]: Field;
 }
 
@@ -38,7 +45,7 @@ interface Pattern {
  * Returns a function that selects the entries matching the expression. An empty expression matches everything.
  * @throws FilterError if the expression is invalid
  */
-export function compileFilter(text: string, fields: Fields): EntrySelector {
+export function compileFilter(text: string, fields: FilterFields): EntrySelector {
   if (text === '') return (entries) => [...entries];
   const patterns: Pattern[] = [];
   const test = compileExpression(parseFilter(text), fields, patterns);
@@ -53,7 +60,7 @@ export function compileFilter(text: string, fields: Fields): EntrySelector {
   };
 }
 
-function compileExpression(expression: Expression, fields: Fields, patterns: Pattern[]): Predicate {
+function compileExpression(expression: Expression, fields: FilterFields, patterns: Pattern[]): Predicate {
   if (expression.kind === 'comparison') return compileComparison(expression, fields, patterns);
   if (expression.kind === 'not') {
     const inner = compileExpression(expression.inner, fields, patterns);
@@ -64,7 +71,7 @@ function compileExpression(expression: Expression, fields: Fields, patterns: Pat
   return expression.kind === 'and' ? (entry) => left(entry) && right(entry) : (entry) => left(entry) || right(entry);
 }
 
-function compileComparison(comparison: Comparison, fields: Fields, patterns: Pattern[]): Predicate {
+function compileComparison(comparison: FilterComparison, fields: FilterFields, patterns: Pattern[]): Predicate {
   const { selector, operator, negated } = comparison;
   const steps = resolveSelector(selector, fields);
   const test = compileOperator(comparison, steps, patterns);
@@ -85,7 +92,7 @@ interface Step {
 }
 
 /** Throws if the selector is not a valid Consul field. */
-function resolveSelector(selector: readonly string[], fields: Fields): Step[] {
+function resolveSelector(selector: readonly string[], fields: FilterFields): Step[] {
   let parent: Field = fields;
   return selector.map((name, at) => {
     const field = findChildField(parent, name);
@@ -99,7 +106,7 @@ function resolveSelector(selector: readonly string[], fields: Fields): Step[] {
 function findChildField(field: Field, name: string): Field | undefined {
   if (typeof field === 'string') return undefined;
   if (isMap(field)) return field.values;
-  const fields = isList(field) ? field.each : (field as Fields);
+  const fields = isList(field) ? field.each : (field as FilterFields);
   return Object.hasOwn(fields, name) ? fields[name] : undefined;
 }
 
@@ -107,7 +114,7 @@ function isMap(field: Field): field is { values: Field } {
   return typeof field === 'object' && 'values' in field;
 }
 
-function isList(field: Field): field is { each: Fields } {
+function isList(field: Field): field is { each: FilterFields } {
   return typeof field === 'object' && 'each' in field;
 }
 
@@ -126,7 +133,11 @@ function anyValueMatches(value: unknown, steps: readonly Step[], depth: number, 
 }
 
 /** Returns undefined if the operator does not apply to the field's type. */
-function compileOperator(comparison: Comparison, steps: readonly Step[], patterns: Pattern[]): Predicate | undefined {
+function compileOperator(
+  comparison: FilterComparison,
+  steps: readonly Step[],
+  patterns: Pattern[],
+): Predicate | undefined {
   const { selector, operator, value } = comparison;
   const { field } = steps.at(-1)!;
   const isContainer = field === 'texts' || isMap(field);

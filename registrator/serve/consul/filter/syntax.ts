@@ -8,7 +8,7 @@ import { unquoteString } from '../../../../lib/go-template/literals.ts';
 export type Operator = 'Equal' | 'In' | 'Is Empty' | 'Matches';
 
 /** A test of a single value. `value` is empty for `Is Empty`. */
-export interface Comparison {
+export interface FilterComparison {
   readonly kind: 'comparison';
   readonly selector: readonly string[];
   readonly operator: Operator;
@@ -17,7 +17,7 @@ export interface Comparison {
 }
 
 export type Expression =
-  | Comparison
+  | FilterComparison
   | { readonly kind: 'and' | 'or'; readonly left: Expression; readonly right: Expression }
   | { readonly kind: 'not'; readonly inner: Expression };
 
@@ -154,7 +154,7 @@ class Parser {
     return undefined;
   }
 
-  #createComparison(fields: Omit<Comparison, 'kind'>): Comparison {
+  #createComparison(fields: Omit<FilterComparison, 'kind'>): FilterComparison {
     if (++this.#comparisonCount > COMPARISONS_MAX)
       throw new FilterError(`filters are limited to ${COMPARISONS_MAX} comparisons`);
     return { kind: 'comparison', ...fields };

@@ -11,7 +11,7 @@ import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import { onAbort, sleep } from '../../../../lib/async/wait.ts';
 import type { Logger } from '../../../../lib/log/log.ts';
 import { RequestError } from '../../../request-error.ts';
-import type { Span } from '../access/transactions.ts';
+import type { KeySelector } from '../access/transactions.ts';
 import { confirmRevision } from '../protocol/quorum.ts';
 import { CONFIRM_INTERVAL_MS, Watchdog } from './watchdog.ts';
 
@@ -24,7 +24,7 @@ interface Change {
   readonly isKnown: boolean;
 }
 
-interface Waiter extends Span {
+interface Waiter extends KeySelector {
   readonly index: number;
   /** Called with no argument when the agent stops. */
   readonly wake: (change?: Change) => void;
@@ -74,7 +74,12 @@ export class ChangeTracker {
    * after `timeoutMs` or when `signal` aborts. Rejects with a {@link RequestError} if the agent cannot confirm that its
    * watch is current.
    */
-  async waitForChange(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<number | undefined> {
+  async waitForChange(
+    span: KeySelector,
+    index: number,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<number | undefined> {
     this.#runLoop ??= this.#run();
     const endMs = performance.now() + timeoutMs;
     for (let from = index; ; ) {
@@ -87,7 +92,12 @@ export class ChangeTracker {
     }
   }
 
-  async #waitForNext(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<Change | undefined> {
+  async #waitForNext(
+    span: KeySelector,
+    index: number,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<Change | undefined> {
     const known = this.#findLastChange(span, index);
     if (known !== undefined) return known;
     const limit = new AbortController();
@@ -152,7 +162,7 @@ export class ChangeTracker {
     await this.#runLoop;
   }
 
-  #findLastChange(span: Span, index: number): Change | undefined {
+  #findLastChange(span: KeySelector, index: number): Change | undefined {
     if (this.#historyStartRevision === undefined) return undefined;
     if (index < this.#historyStartRevision)
       return { revision: this.#changes.at(-1)?.revision ?? this.#historyStartRevision, isKnown: false };
@@ -206,7 +216,7 @@ export class ChangeTracker {
 }
 
 /** Uses binary search, so that deleting a large tree does not compare every key with every query. */
-function coversAny(span: Span, sorted: readonly string[]): boolean {
+function coversAny(span: KeySelector, sorted: readonly string[]): boolean {
   let [low, high] = [0, sorted.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
@@ -216,6 +226,6 @@ function coversAny(span: Span, sorted: readonly string[]): boolean {
   return low < sorted.length && covers(span, sorted[low]!);
 }
 
-function covers({ key, isPrefix }: Span, changed: string): boolean {
+function covers({ key, isPrefix }: KeySelector, changed: string): boolean {
   return isPrefix ? changed.startsWith(key) : changed === key;
 }

@@ -4,8 +4,8 @@ import { absent, created, del, put, unchanged, unchangedSince } from '../../../.
 import type { Compare, RequestOp } from '../../../../core/wire/messages.ts';
 import { deleteTree } from '../access/transactions.ts';
 import {
+  type ConsulKvEntry,
   delayKey,
-  type Entry,
   encodeKeyState,
   lockKey,
   parseKeyState,
@@ -13,8 +13,8 @@ import {
   sessionKey,
   stateKey,
 } from './entry.ts';
-import type { Draft } from './operations.ts';
-import type { Snapshot } from './snapshot.ts';
+import type { PendingKvState } from './operations.ts';
+import type { ConsulKvSnapshot } from './snapshot.ts';
 
 /**
  * Above this many keys, a single range comparison covers all their states, because etcd limits the number of
@@ -27,7 +27,7 @@ export interface Commit {
   readonly writes: readonly RequestOp[];
 }
 
-export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
+export function buildCommit(draft: PendingKvState, snapshot: ConsulKvSnapshot): Commit {
   const { changedEntries, cleared } = draft;
   const writes: RequestOp[] = [];
   const written = { values: new Set<string>(), others: new Set<string>() };
@@ -65,7 +65,7 @@ export function buildCommit(draft: Draft, snapshot: Snapshot): Commit {
   return { compare: buildConditions(draft, snapshot), writes };
 }
 
-function buildConditions({ changedEntries, readSet }: Draft, snapshot: Snapshot): Compare[] {
+function buildConditions({ changedEntries, readSet }: PendingKvState, snapshot: ConsulKvSnapshot): Compare[] {
   const compare: Compare[] = [];
   const keys = new Set([...changedEntries.keys(), ...readSet.keys]);
   /** A range comparison does not detect deletions, which matter if the state holds a lock or a result depends on it. */
@@ -93,4 +93,4 @@ function buildConditions({ changedEntries, readSet }: Draft, snapshot: Snapshot)
   return compare;
 }
 
-const getCreateRevision = ({ created: revision }: Entry): number => revision!;
+const getCreateRevision = ({ created: revision }: ConsulKvEntry): number => revision!;

@@ -44,7 +44,7 @@ const heldLockSchema = z.object({
   deletes: z.boolean(),
 });
 /** A lock held on a key. */
-export type HeldLock = z.infer<typeof heldLockSchema>;
+export type SessionLock = z.infer<typeof heldLockSchema>;
 
 const state = z.object({
   /** An unsigned 64-bit integer, in decimal. */
@@ -57,7 +57,7 @@ export type KeyState = z.infer<typeof state>;
 
 export const NO_STATE: KeyState = { flags: '0', lockIndex: 0 };
 
-export interface Entry {
+export interface ConsulKvEntry {
   readonly value: Uint8Array;
   readonly state: KeyState;
   /**
@@ -83,7 +83,7 @@ export function decodeEntry(
   value: KeyValue | undefined,
   state: KeyValue | undefined,
   onDamaged?: InvalidRecordHandler,
-): Entry | undefined {
+): ConsulKvEntry | undefined {
   if (value === undefined) return undefined;
   const isOwn = state !== undefined && state.mod_revision >= value.create_revision;
   return {

@@ -1,6 +1,6 @@
 /** Parses and serializes JSON containing 64-bit integers, which the built-in functions would round. */
 import type { Context } from 'hono';
-import type { Entry } from './entry.ts';
+import type { ConsulKvEntry } from './entry.ts';
 
 export const JSON_HEADERS = { 'content-type': 'application/json' };
 
@@ -30,7 +30,11 @@ export function parseLosslessJson(text: string): unknown {
 }
 
 /** Converts an entry to Consul's format. {@link stringifyKv} serializes its flags as a number. */
-export function toEntryView(name: string, { value, state, created, modified }: Entry, revision: number): object {
+export function toEntryView(
+  name: string,
+  { value, state, created, modified }: ConsulKvEntry,
+  revision: number,
+): object {
   return {
     LockIndex: state.lockIndex,
     Key: name,

@@ -1,7 +1,7 @@
 /** Authorizes KV and session requests. Anonymous requests can write only if the agent allows it. */
 import type { Context } from 'hono';
 import { RequestError } from '../../../request-error.ts';
-import type { Access, Caller } from '../access/caller.ts';
+import type { Caller, KeyAccess } from '../access/caller.ts';
 import type { CallerCache } from '../access/callers.ts';
 
 export class KvAccess {
@@ -17,7 +17,7 @@ export class KvAccess {
    * Returns undefined for an anonymous request.
    * @throws RequestError if the request is not authorized
    */
-  async check(context: Context, accesses: readonly Access[]): Promise<Caller | undefined> {
+  async check(context: Context, accesses: readonly KeyAccess[]): Promise<Caller | undefined> {
     const caller = await this.#callers.check(context, accesses);
     if (caller === undefined && accesses.some(({ writes }) => writes)) this.#checkAnonymousWrite();
     return caller;

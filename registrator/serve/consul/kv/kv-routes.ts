@@ -4,7 +4,7 @@ import { EMPTY_BYTES } from '../../../../core/util/bytes.ts';
 import { RequestError } from '../../../request-error.ts';
 import { consulJson } from '../protocol/views.ts';
 import { JSON_HEADERS, stringifyKv, toEntryView } from './json.ts';
-import type { Operation } from './operations.ts';
+import type { ConsulKvOperation } from './operations.ts';
 import {
   createKvErrorHandler,
   type KvRouteDeps,
@@ -97,7 +97,7 @@ async function handlePut(context: Context, deps: KvRouteDeps): Promise<Response>
   rejectConflictingFlags(context, { cas, acquire, release });
   const value = new Uint8Array(await context.req.arrayBuffer());
   const verb = cas !== undefined ? 'cas' : acquire !== undefined ? 'lock' : release !== undefined ? 'unlock' : 'set';
-  const operation: Operation = {
+  const operation: ConsulKvOperation = {
     verb,
     key: deps.root + name,
     name,
@@ -123,7 +123,7 @@ async function handleDelete(context: Context, deps: KvRouteDeps): Promise<Respon
 async function applyOperation(
   context: Context,
   { store, access, sessions }: KvRouteDeps,
-  operation: Operation,
+  operation: ConsulKvOperation,
 ): Promise<boolean> {
   const span = { key: operation.key, isPrefix: operation.verb === 'delete-tree' };
   const caller = await access.check(context, [{ span, writes: true }]);

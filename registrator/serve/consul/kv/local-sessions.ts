@@ -9,7 +9,7 @@ import { RequestError } from '../../../request-error.ts';
 import type { LocalChecks } from '../agent/local-checks.ts';
 import { sessionKey } from './entry.ts';
 import type { InvalidRecordHandler } from './invalid-records.ts';
-import { getTtlMs, listLocalCheckIds, type NewSession, type Session } from './session.ts';
+import { type ConsulSession, getTtlMs, listLocalCheckIds, type NewSession } from './session.ts';
 
 /** Maximum number of sessions per node. */
 export const SESSIONS_MAX = 10_000;
@@ -17,7 +17,7 @@ const RENEWAL_MS = 15_000;
 /** Maximum number of leases renewed or queried concurrently. */
 const REFRESH_BATCH = 50;
 
-export type LeasedSession = Omit<Session, 'created'>;
+export type LeasedSession = Omit<ConsulSession, 'created'>;
 
 interface LocalSessionsOptions {
   readonly client: Pick<Client, 'leaseKeepAliveOnce' | 'leaseTimeToLive'>;
@@ -25,7 +25,7 @@ interface LocalSessionsOptions {
   readonly signal: AbortSignal;
   readonly onDamaged: InvalidRecordHandler;
   /** Reads this node's sessions from the store. */
-  readonly load: () => Promise<readonly Session[]>;
+  readonly load: () => Promise<readonly ConsulSession[]>;
   readonly destroy: (session: LeasedSession, reason: string) => Promise<void>;
 }
 

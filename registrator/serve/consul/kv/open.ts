@@ -14,7 +14,7 @@ import { KvAccess } from './kv-access.ts';
 import { createKvRoutes } from './kv-routes.ts';
 import { createSessionRoutes } from './session-routes.ts';
 import { Sessions } from './sessions.ts';
-import { KvStore } from './store.ts';
+import { ConsulKvStore } from './store.ts';
 import { createTxnRoute } from './txn-route.ts';
 
 export interface KvOptions {
@@ -41,7 +41,7 @@ export function openKv(client: Client, options: KvOptions): OpenedKv {
   const { prefix, node, log, waits, callers, allowAnonymousWrites, checks } = options;
   const root = `${normalizePrefix(prefix)}/`;
   const onDamaged = createInvalidRecordLogger(log);
-  const store = new KvStore(client, onDamaged);
+  const store = new ConsulKvStore(client, onDamaged);
   const access = new KvAccess(callers, allowAnonymousWrites);
   const sessions = new Sessions(client, store, { node, log, onDamaged, checks });
   const changes = new ChangeTracker(client, root, 'consul-kv', log);

@@ -2,17 +2,17 @@
  * Evaluates a transaction's operations against a snapshot, without modifying the store. Error messages match Consul's.
  */
 import { bytesEqual, EMPTY_BYTES } from '../../../../core/util/bytes.ts';
-import { type Entry, type HeldLock, NO_STATE } from './entry.ts';
-import type { Session } from './session.ts';
+import { type ConsulKvEntry, NO_STATE, type SessionLock } from './entry.ts';
+import type { ConsulSession } from './session.ts';
 
 const WRITE_VERBS = ['set', 'cas', 'lock', 'unlock', 'delete', 'delete-cas', 'delete-tree'] as const;
 const READ_VERBS = ['get', 'get-or-empty', 'get-tree', 'check-index', 'check-session', 'check-not-exists'] as const;
 type WriteVerb = (typeof WRITE_VERBS)[number];
 type ReadVerb = (typeof READ_VERBS)[number];
 
-const NO_ENTRY: Entry = { value: EMPTY_BYTES, state: NO_STATE, created: 0, modified: 0 };
+const NO_ENTRY: ConsulKvEntry = { value: EMPTY_BYTES, state: NO_STATE, created: 0, modified: 0 };
 
-export interface Operation {
+export interface ConsulKvOperation {
   readonly verb: string;
   /** The value's key in the store. */
   readonly key: string;
@@ -28,22 +28,22 @@ export interface Operation {
 /** A view of the store at one revision. */
 export interface StoreView {
   readonly revision: number;
-  entry(key: string): Entry | undefined;
+  entry(key: string): ConsulKvEntry | undefined;
   /** Returns the entries under the prefix, in key order. */
-  listTree(prefix: string): readonly (readonly [key: string, Entry])[];
+  listTree(prefix: string): readonly (readonly [key: string, ConsulKvEntry])[];
   /** Whether a lock delay is in effect for the key. */
   isDelayed(key: string): boolean;
-  session(id: string): Session | undefined;
+  session(id: string): ConsulSession | undefined;
 }
 
-export interface Result {
+export interface ConsulKvResult {
   readonly key: string;
-  readonly entry: Entry;
+  readonly entry: ConsulKvEntry;
   readonly withValue: boolean;
 }
 
 /** A failed operation. `isError` indicates whether Consul returns an error rather than `false`. */
-export interface Failure {
+export interface OperationFailure {
   readonly at: number;
   readonly text: string;
   readonly isError: boolean;
@@ -59,9 +59,9 @@ class OperationError extends Error {
 }
 
 /** The state of the keys after the operations are applied. */
-export class Draft {
+export class PendingKvState {
   /** The modified keys. Undefined marks a deletion. */
-  readonly changedEntries = new Map<string, Entry | undefined>();
+  readonly changedEntries = new Map<string, ConsulKvEntry | undefined>();
   /** Prefixes that were deleted recursively. Entries in `changedEntries` apply on top of these deletions. */
   readonly cleared: string[] = [];
   /** Keys, prefixes and sessions on which the results depend. */
@@ -78,28 +78,28 @@ export class Draft {
   }
 
   /** Reads a key without recording a dependency on it. */
-  peek(key: string): Entry | undefined {
+  peek(key: string): ConsulKvEntry | undefined {
     if (this.changedEntries.has(key)) return this.changedEntries.get(key);
     return this.cleared.some((prefix) => key.startsWith(prefix)) ? undefined : this.#base.entry(key);
   }
 
-  get(key: string): Entry | undefined {
+  get(key: string): ConsulKvEntry | undefined {
     this.readSet.keys.add(key);
     return this.peek(key);
   }
 
-  listTree(prefix: string): [string, Entry][] {
+  listTree(prefix: string): [string, ConsulKvEntry][] {
     this.readSet.trees.add(prefix);
     const found = new Set(this.#base.listTree(prefix).map(([key]) => key));
     for (const key of this.changedEntries.keys()) if (key.startsWith(prefix)) found.add(key);
-    const entries = [...found].map((key): [string, Entry | undefined] => [key, this.peek(key)]);
+    const entries = [...found].map((key): [string, ConsulKvEntry | undefined] => [key, this.peek(key)]);
     return entries
-      .filter((pair): pair is [string, Entry] => pair[1] !== undefined)
+      .filter((pair): pair is [string, ConsulKvEntry] => pair[1] !== undefined)
       .sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
   }
 
   /** Skips the write if the key is unchanged, to avoid waking its readers. */
-  put(key: string, update: Pick<Entry, 'value' | 'state'>): Entry {
+  put(key: string, update: Pick<ConsulKvEntry, 'value' | 'state'>): ConsulKvEntry {
     const current = this.peek(key);
     if (current !== undefined && isEqual(current, update)) return current;
     // Keep the create revision: the store never sees a deletion that the same transaction overwrites.
@@ -118,7 +118,7 @@ export class Draft {
   }
 
   /** Returns the lock that the session would hold. Throws if the session cannot acquire it. */
-  lock(key: string, name: string, id: string): HeldLock {
+  lock(key: string, name: string, id: string): SessionLock {
     const session = this.session(id);
     const held = this.get(key)?.state.held;
     if (held !== undefined && held.session !== id) {
@@ -132,7 +132,7 @@ export class Draft {
     return { session: id, node, lease: String(lease), delaySeconds, deletes: behavior === 'delete' };
   }
 
-  session(id: string): Session {
+  session(id: string): ConsulSession {
     if (id === '') throw new OperationError('missing session', true);
     if (id.length !== 36) {
       throw new OperationError('failed session lookup: index error: UUID must be 36 characters', true);
@@ -145,10 +145,10 @@ export class Draft {
 }
 
 /** Evaluates every operation, even after a failure. The draft is valid only if none failed. */
-export function evaluate(operations: readonly Operation[], base: StoreView) {
-  const draft = new Draft(base);
-  const results: Result[] = [];
-  const failures: Failure[] = [];
+export function evaluate(operations: readonly ConsulKvOperation[], base: StoreView) {
+  const draft = new PendingKvState(base);
+  const results: ConsulKvResult[] = [];
+  const failures: OperationFailure[] = [];
   for (const [at, operation] of operations.entries()) {
     try {
       results.push(...evaluateOperation(operation, draft));
@@ -160,7 +160,7 @@ export function evaluate(operations: readonly Operation[], base: StoreView) {
   return { draft, results, failures };
 }
 
-function evaluateOperation(operation: Operation, draft: Draft): Result[] {
+function evaluateOperation(operation: ConsulKvOperation, draft: PendingKvState): ConsulKvResult[] {
   const { verb } = operation;
   if (isWrite(verb)) return evaluateWrite(verb, operation, draft);
   if (isRead(verb)) return evaluateRead(verb, operation, draft);
@@ -177,11 +177,11 @@ function isRead(verb: string): verb is ReadVerb {
 
 function evaluateWrite(
   verb: WriteVerb,
-  { key, name, value, flags, index, session }: Operation,
-  draft: Draft,
-): Result[] {
+  { key, name, value, flags, index, session }: ConsulKvOperation,
+  draft: PendingKvState,
+): ConsulKvResult[] {
   const quoted = JSON.stringify(name);
-  const put = (state: Partial<Entry['state']>): Result[] => {
+  const put = (state: Partial<ConsulKvEntry['state']>): ConsulKvResult[] => {
     const current = draft.peek(key)?.state ?? NO_STATE;
     return [{ key, entry: draft.put(key, { value, state: { ...current, flags, ...state } }), withValue: false }];
   };
@@ -215,7 +215,11 @@ function evaluateWrite(
   }
 }
 
-function evaluateRead(verb: ReadVerb, { key, name, index, session }: Operation, draft: Draft): Result[] {
+function evaluateRead(
+  verb: ReadVerb,
+  { key, name, index, session }: ConsulKvOperation,
+  draft: PendingKvState,
+): ConsulKvResult[] {
   const quoted = JSON.stringify(name);
   if (verb === 'get-tree')
     return draft.listTree(key).map(([childKey, entry]) => ({ key: childKey, entry, withValue: true }));
@@ -246,7 +250,7 @@ function evaluateRead(verb: ReadVerb, { key, name, index, session }: Operation, 
   return [{ key, entry, withValue: verb === 'get' || verb === 'get-or-empty' }];
 }
 
-function isEqual(a: Pick<Entry, 'value' | 'state'>, b: Pick<Entry, 'value' | 'state'>): boolean {
+function isEqual(a: Pick<ConsulKvEntry, 'value' | 'state'>, b: Pick<ConsulKvEntry, 'value' | 'state'>): boolean {
   return (
     a.state.flags === b.state.flags && a.state.held?.session === b.state.held?.session && bytesEqual(a.value, b.value)
   );

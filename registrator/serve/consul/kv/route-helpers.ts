@@ -5,14 +5,14 @@ import { bodyLimit } from 'hono/body-limit';
 import { isMaskedRejection } from '../../../../client/transport/login.ts';
 import { GrpcStatus, RosterError } from '../../../../core/errors.ts';
 import { RequestError } from '../../../request-error.ts';
-import type { Span } from '../access/transactions.ts';
+import type { KeySelector } from '../access/transactions.ts';
 import { type BlockingQueryLimiter, createDisconnectSignal } from '../protocol/blocking-query-limiter.ts';
 import { readBlockingParams, rejectConflictingModes, rejectOtherDatacenter } from '../protocol/query.ts';
 import type { ChangeTracker } from './changes.ts';
 import { ROOT } from './entry.ts';
 import type { KvAccess } from './kv-access.ts';
 import type { Sessions } from './sessions.ts';
-import type { KvStore } from './store.ts';
+import type { ConsulKvStore } from './store.ts';
 
 /** Consul's size limit for a value or a transaction body. */
 export const VALUE_BYTES_MAX = 512 * 1024;
@@ -20,7 +20,7 @@ export const VALUE_BYTES_MAX = 512 * 1024;
 export interface KvRouteDeps {
   /** The store prefix that maps to `kv/`. Starts and ends with a slash. */
   readonly root: string;
-  readonly store: KvStore;
+  readonly store: ConsulKvStore;
   readonly sessions: Sessions;
   readonly changes: ChangeTracker;
   readonly sessionChanges: ChangeTracker;
@@ -38,7 +38,7 @@ export const valueSizeLimit: MiddlewareHandler = bodyLimit({
   },
 });
 
-export interface WaitResult {
+interface WaitResult {
   /** The request's index if nothing has changed since, and 0 otherwise. */
   readonly index: number;
   /** The revision of the change that ended the wait. */
@@ -48,7 +48,7 @@ export interface WaitResult {
 /** For a blocking query, waits until the span changes. */
 export async function waitIfBlocking(
   context: Context,
-  span: Span,
+  span: KeySelector,
   changes: ChangeTracker,
   waits: BlockingQueryLimiter,
 ): Promise<WaitResult> {

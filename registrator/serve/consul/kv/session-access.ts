@@ -5,8 +5,8 @@
 import { RequestError } from '../../../request-error.ts';
 import { type Caller, keyAccess, prefixAccess } from '../access/caller.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
-import type { Operation } from './operations.ts';
-import type { Session } from './session.ts';
+import type { ConsulKvOperation } from './operations.ts';
+import type { ConsulSession } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
 /**
@@ -16,7 +16,7 @@ import type { Sessions } from './sessions.ts';
  */
 export async function checkSession(
   caller: Caller | undefined,
-  session: Session,
+  session: ConsulSession,
   sessions: Sessions,
   mode: 'read' | 'write',
 ): Promise<void> {
@@ -38,7 +38,7 @@ export async function checkSession(
  */
 export async function checkLockSessions(
   caller: Caller | undefined,
-  operations: readonly Operation[],
+  operations: readonly ConsulKvOperation[],
   sessions: Sessions,
 ): Promise<void> {
   if (caller === undefined) return;
@@ -52,8 +52,8 @@ export async function checkLockSessions(
 /** Like Consul, filters the list instead of rejecting the request. */
 export async function filterVisibleSessions(
   caller: Caller | undefined,
-  all: readonly Session[],
-): Promise<readonly Session[]> {
+  all: readonly ConsulSession[],
+): Promise<readonly ConsulSession[]> {
   if (caller === undefined || (await caller.isAllowed([prefixAccess(SESSIONS_ROOT, false)]))) return all;
   return all.filter(({ owner }) => owner === caller.id);
 }

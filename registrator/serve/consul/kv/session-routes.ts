@@ -2,7 +2,7 @@
 import { type Context, Hono } from 'hono';
 import { RequestError } from '../../../request-error.ts';
 import { bodySizeLimit, readJson } from '../../http/body.ts';
-import type { Span } from '../access/transactions.ts';
+import type { KeySelector } from '../access/transactions.ts';
 import { consulJson } from '../protocol/views.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
 import {
@@ -13,10 +13,10 @@ import {
   validateReadParams,
   waitIfBlocking,
 } from './route-helpers.ts';
-import { type Session, toSessionView } from './session.ts';
+import { type ConsulSession, toSessionView } from './session.ts';
 import { checkSession, filterVisibleSessions } from './session-access.ts';
 
-const ALL_SESSIONS: Span = { key: SESSIONS_ROOT, isPrefix: true };
+const ALL_SESSIONS: KeySelector = { key: SESSIONS_ROOT, isPrefix: true };
 const READ_ROUTES = ['/session/list', '/session/info/*', '/session/node/*'];
 const WRITE_ROUTES = ['/session/create', '/session/renew/*', '/session/destroy/*'];
 
@@ -31,7 +31,7 @@ export function createSessionRoutes({ root, sessions, sessionChanges, access, wa
     app.all(`/session/${path}/`, (context) => context.text('Missing session', 400));
   }
   app.get('/session/node/', (context) => context.text('Missing node name', 400));
-  const listSessions = async (context: Context, select: (session: Session) => boolean): Promise<Response> => {
+  const listSessions = async (context: Context, select: (session: ConsulSession) => boolean): Promise<Response> => {
     validateReadParams(context);
     const caller = await access.check(context, []);
     const wait = await waitIfBlocking(context, ALL_SESSIONS, sessionChanges, waits);

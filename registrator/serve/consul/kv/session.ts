@@ -52,13 +52,13 @@ const storedSession = z.object({
 });
 export type NewSession = z.infer<typeof storedSession>;
 
-export interface Session extends NewSession {
+export interface ConsulSession extends NewSession {
   readonly lease: bigint;
   readonly created: number;
 }
 
 /** Returns undefined if the key is missing or does not contain a valid session. */
-export function parseSession(pair: KeyValue | undefined, onDamaged: InvalidRecordHandler): Session | undefined {
+export function parseSession(pair: KeyValue | undefined, onDamaged: InvalidRecordHandler): ConsulSession | undefined {
   const session = pair && parseRecord(pair, storedSession, onDamaged);
   if (pair === undefined || session === undefined) return undefined;
   if (pair.lease === 0n) onDamaged(pair, 'the session has no lease');
@@ -111,7 +111,7 @@ export function listLocalCheckIds({ checks, serviceChecks = [], legacyChecks = [
   return [...legacyChecks, ...checks, ...serviceChecks].filter((id) => id !== NODE_CHECK);
 }
 
-export function toSessionView(session: Session): object {
+export function toSessionView(session: ConsulSession): object {
   const { id, name, node, lockDelayNs, behavior, ttl, zeroTtl, checks, serviceChecks, legacyChecks, created } = session;
   return {
     ID: id,

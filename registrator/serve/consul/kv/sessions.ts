@@ -21,8 +21,8 @@ import type { LocalChecks } from '../agent/local-checks.ts';
 import { LOCKS_ROOT, parseKeyState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
 import type { InvalidRecordHandler } from './invalid-records.ts';
 import { type LeasedSession, LocalSessions } from './local-sessions.ts';
-import { getTtlMs, parseSession, parseSessionRequest, type Session } from './session.ts';
-import type { KvStore } from './store.ts';
+import { type ConsulSession, getTtlMs, parseSession, parseSessionRequest } from './session.ts';
+import type { ConsulKvStore } from './store.ts';
 
 /** Lease TTL for a session that has no TTL. A restarted agent has this long to renew the lease. */
 const DEFAULT_LEASE_TTL_SECONDS = 60;
@@ -40,7 +40,7 @@ interface SessionsOptions {
 
 export class Sessions {
   readonly #client: Client;
-  readonly #store: KvStore;
+  readonly #store: ConsulKvStore;
   readonly #node: string;
   readonly #log: Logger;
   readonly #onDamaged: InvalidRecordHandler;
@@ -49,7 +49,7 @@ export class Sessions {
   readonly #localSessions: LocalSessions;
   readonly #runLoop: Promise<unknown>;
 
-  constructor(client: Client, store: KvStore, { node, log, onDamaged, checks }: SessionsOptions) {
+  constructor(client: Client, store: ConsulKvStore, { node, log, onDamaged, checks }: SessionsOptions) {
     this.#client = client;
     this.#store = store;
     this.#node = node;
@@ -94,12 +94,12 @@ export class Sessions {
     return session.id;
   }
 
-  async get(id: string): Promise<{ session: Session | undefined; revision: number }> {
+  async get(id: string): Promise<{ session: ConsulSession | undefined; revision: number }> {
     const { kvs, header } = await this.#client.range({ key: keyBytes(sessionKey(id)) });
     return { session: parseSession(kvs[0], this.#onDamaged), revision: header!.revision };
   }
 
-  async list(): Promise<{ sessions: Session[]; revision: number }> {
+  async list(): Promise<{ sessions: ConsulSession[]; revision: number }> {
     const { kvs, revision } = await this.#client.getPrefix(SESSIONS_ROOT);
     return { sessions: kvs.flatMap((pair) => parseSession(pair, this.#onDamaged) ?? []), revision };
   }
@@ -111,7 +111,7 @@ export class Sessions {
   }
 
   /** Returns false if the session has expired or been invalidated. */
-  async renew(session: Session): Promise<boolean> {
+  async renew(session: ConsulSession): Promise<boolean> {
     if (this.#localSessions.isInvalid(session.id)) return false;
     const { TTL: remainingTtl } = await this.#client.leaseKeepAliveOnce(session.lease);
     return remainingTtl > 0n;

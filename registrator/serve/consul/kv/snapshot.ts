@@ -6,10 +6,19 @@ import { get } from '../../../../client/kv/txn.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue, RequestOp, ResponseOp } from '../../../../core/wire/messages.ts';
 import { packOps, unpackResponses } from '../access/transactions.ts';
-import { decodeEntry, delayKey, type Entry, lockKey, NO_STATE, parseKeyState, sessionKey, stateKey } from './entry.ts';
+import {
+  type ConsulKvEntry,
+  decodeEntry,
+  delayKey,
+  lockKey,
+  NO_STATE,
+  parseKeyState,
+  sessionKey,
+  stateKey,
+} from './entry.ts';
 import type { InvalidRecordHandler } from './invalid-records.ts';
-import type { Operation, StoreView } from './operations.ts';
-import { parseSession, type Session } from './session.ts';
+import type { ConsulKvOperation, StoreView } from './operations.ts';
+import { type ConsulSession, parseSession } from './session.ts';
 
 interface KeyRecords {
   readonly value: KeyValue | undefined;
@@ -28,17 +37,17 @@ const EMPTY_RECORDS: KeyRecords = {
   delay: undefined,
 };
 
-export class Snapshot implements StoreView {
+export class ConsulKvSnapshot implements StoreView {
   readonly revision: number;
   readonly #records: ReadonlyMap<string, KeyRecords>;
-  readonly #trees: ReadonlyMap<string, readonly (readonly [string, Entry])[]>;
-  readonly #sessions: ReadonlyMap<string, Session | undefined>;
+  readonly #trees: ReadonlyMap<string, readonly (readonly [string, ConsulKvEntry])[]>;
+  readonly #sessions: ReadonlyMap<string, ConsulSession | undefined>;
 
   constructor(
     revision: number,
     records: ReadonlyMap<string, KeyRecords>,
-    trees: ReadonlyMap<string, readonly (readonly [string, Entry])[]>,
-    sessions: ReadonlyMap<string, Session | undefined>,
+    trees: ReadonlyMap<string, readonly (readonly [string, ConsulKvEntry])[]>,
+    sessions: ReadonlyMap<string, ConsulSession | undefined>,
   ) {
     this.revision = revision;
     this.#records = records;
@@ -50,7 +59,7 @@ export class Snapshot implements StoreView {
     return this.#records.get(key) ?? EMPTY_RECORDS;
   }
 
-  entry(key: string): Entry | undefined {
+  entry(key: string): ConsulKvEntry | undefined {
     const { value, state } = this.getRecords(key);
     if (value !== undefined) return decodeEntry(value, state);
     for (const entries of this.#trees.values()) {
@@ -60,7 +69,7 @@ export class Snapshot implements StoreView {
     return undefined;
   }
 
-  listTree(prefix: string): readonly (readonly [string, Entry])[] {
+  listTree(prefix: string): readonly (readonly [string, ConsulKvEntry])[] {
     return this.#trees.get(prefix) ?? [];
   }
 
@@ -71,7 +80,7 @@ export class Snapshot implements StoreView {
     return delay !== undefined || (isLocked && isDamaged);
   }
 
-  session(id: string): Session | undefined {
+  session(id: string): ConsulSession | undefined {
     return this.#sessions.get(id);
   }
 
@@ -87,9 +96,9 @@ export class Snapshot implements StoreView {
 /** Returns undefined if there are too many operations for one request. */
 export async function readSnapshot(
   client: KeyCalls,
-  operations: readonly Operation[],
+  operations: readonly ConsulKvOperation[],
   onDamaged: InvalidRecordHandler,
-): Promise<Snapshot | undefined> {
+): Promise<ConsulKvSnapshot | undefined> {
   const points = operations.filter(({ verb }) => !verb.endsWith('-tree'));
   const keys = [...new Set(points.map(({ key }) => key))];
   const trees = [...new Set(operations.filter(({ verb }) => verb === 'get-tree').map(({ key }) => key))];
@@ -114,7 +123,7 @@ export async function readSnapshot(
   );
   const sessions = new Map(ids.map((id) => [id, parseSession(next()[0], onDamaged)]));
   const listed = new Map(trees.map((prefix) => [prefix, joinEntries(next(), next(), onDamaged)]));
-  return new Snapshot(header!.revision, records, listed, sessions);
+  return new ConsulKvSnapshot(header!.revision, records, listed, sessions);
 }
 
 /** Joins the values with their states. */
@@ -122,7 +131,7 @@ export function joinEntries(
   values: readonly KeyValue[],
   states: readonly KeyValue[],
   onDamaged: InvalidRecordHandler,
-): [key: string, Entry][] {
+): [key: string, ConsulKvEntry][] {
   const byKey = new Map(states.map((pair) => [byteStringToUtf8(pair.key), pair]));
   return values.map((pair) => {
     const key = byteStringToUtf8(pair.key);

@@ -12,8 +12,8 @@ import { packOps } from '../access/transactions.ts';
 import { buildCommit } from './commit.ts';
 import { type KeyListing, listDirectory } from './directory.ts';
 import {
+  type ConsulKvEntry,
   delayKey,
-  type Entry,
   encodeKeyState,
   LOCK_DELAY_SECONDS_MAX,
   lockKey,
@@ -21,21 +21,21 @@ import {
   stateKey,
 } from './entry.ts';
 import type { InvalidRecordHandler } from './invalid-records.ts';
-import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
-import { joinEntries, readSnapshot, type Snapshot } from './snapshot.ts';
+import { type ConsulKvOperation, type ConsulKvResult, evaluate, type OperationFailure } from './operations.ts';
+import { type ConsulKvSnapshot, joinEntries, readSnapshot } from './snapshot.ts';
 
 /** Maximum attempts for a transaction that conflicts with concurrent writes. */
 const ATTEMPTS_MAX = 50;
 
 export interface TxnOutcome {
-  readonly results: readonly Result[];
+  readonly results: readonly ConsulKvResult[];
   /** If non-empty, nothing was written. */
-  readonly failures: readonly Failure[];
+  readonly failures: readonly OperationFailure[];
   /** The store revision that the results reflect. */
   readonly revision: number;
 }
 
-export class KvStore {
+export class ConsulKvStore {
   readonly #client: Client;
   readonly #onDamaged: InvalidRecordHandler;
 
@@ -45,7 +45,7 @@ export class KvStore {
   }
 
   /** Runs the operations atomically. `options` apply to the write. */
-  async run(operations: readonly Operation[], options?: DelegatedCall): Promise<TxnOutcome> {
+  async run(operations: readonly ConsulKvOperation[], options?: DelegatedCall): Promise<TxnOutcome> {
     const backoff = new Backoff(1, 100);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (attempt > 0) await sleep(backoff.next());
@@ -73,14 +73,14 @@ export class KvStore {
     throw new RequestError(500, 'too many concurrent changes to the same keys; try again');
   }
 
-  async read(key: string): Promise<{ entry: Entry | undefined; revision: number }> {
+  async read(key: string): Promise<{ entry: ConsulKvEntry | undefined; revision: number }> {
     const { header, responses } = await this.#client.txn({ success: [get(key), get(stateKey(key))] });
     const [values, states] = responses.map(({ response_range: range }) => range?.kvs ?? []);
     return { entry: joinEntries(values!, states!, this.#onDamaged)[0]?.[1], revision: header!.revision };
   }
 
   /** Returns all entries under the prefix, sorted by key. */
-  async list(prefix: string): Promise<{ entries: [key: string, Entry][]; revision: number }> {
+  async list(prefix: string): Promise<{ entries: [key: string, ConsulKvEntry][]; revision: number }> {
     const { kvs, revision } = await this.#client.getPrefix(prefix);
     const states = kvs.length === 0 ? [] : (await this.#client.getPrefix(stateKey(prefix), { revision })).kvs;
     return { entries: joinEntries(kvs, states, this.#onDamaged), revision };
@@ -125,7 +125,7 @@ export class KvStore {
    * Clears lock delays that have outlasted the limit, which version 0.2.0 agents do not enforce. Returns whether any
    * were cleared.
    */
-  async #clearOverdueDelays(operations: readonly Operation[], snapshot: Snapshot): Promise<boolean> {
+  async #clearOverdueDelays(operations: readonly ConsulKvOperation[], snapshot: ConsulKvSnapshot): Promise<boolean> {
     let hasCleared = false;
     for (const { verb, key } of operations) {
       const { delay } = snapshot.getRecords(key);

@@ -4,7 +4,7 @@ import { toErrorMessage } from '../../../../lib/log/log.ts';
 import { RequestError } from '../../../request-error.ts';
 import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
 import { LargeInteger, parseLosslessJson, sendKvJson, toEntryView } from './json.ts';
-import { isWrite, type Operation } from './operations.ts';
+import { type ConsulKvOperation, isWrite } from './operations.ts';
 import { createKvErrorHandler, type KvRouteDeps, valueSizeLimit } from './route-helpers.ts';
 import { checkLockSessions } from './session-access.ts';
 
@@ -46,7 +46,7 @@ export function createTxnRoute({ root, store, access, sessions }: KvRouteDeps): 
   return app;
 }
 
-async function readOperations({ req }: Context, root: string): Promise<Operation[]> {
+async function readOperations({ req }: Context, root: string): Promise<ConsulKvOperation[]> {
   const text = await req.text();
   const parseError = (reason: string) => new RequestError(400, `Failed to parse body: ${reason}`);
   let body: unknown;
@@ -69,7 +69,7 @@ async function readOperations({ req }: Context, root: string): Promise<Operation
   });
 }
 
-function parseOperation(input: unknown, root: string, parseError: (reason: string) => RequestError): Operation {
+function parseOperation(input: unknown, root: string, parseError: (reason: string) => RequestError): ConsulKvOperation {
   const fields = Object.fromEntries(
     Object.entries(Object(input) as object).map(([name, value]) => {
       if (!FIELDS.includes(name.toLowerCase())) throw parseError(`json: unknown field "${name}"`);

@@ -3,7 +3,7 @@ import type { Context } from 'hono';
 import { parseGoDuration } from '../../../../lib/flags/duration.ts';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
 import { RequestError } from '../../../request-error.ts';
-import { compileFilter, type EntrySelector, type Fields } from '../filter/filter.ts';
+import { compileFilter, type EntrySelector, type FilterFields } from '../filter/filter.ts';
 import { FilterError } from '../filter/syntax.ts';
 import { getDatacenter } from './datacenter.ts';
 
@@ -66,7 +66,7 @@ export function readNodeMeta({ req }: Context): [key: string, value: string][] {
 }
 
 /** Returns a function that selects the entries for which `?filter=` is true. */
-export function readFilter({ req }: Context, fields: Fields): EntrySelector {
+export function readFilter({ req }: Context, fields: FilterFields): EntrySelector {
   const select = translateFilterErrors(() => compileFilter(req.query('filter') ?? '', fields));
   return (entries) => translateFilterErrors(() => select(entries));
 }

@@ -6,7 +6,7 @@ import { ROSTER_VERSION } from '../../../../core/util/roster-version.ts';
 import { onAbort, sleep } from '../../../../lib/async/wait.ts';
 import { toErrorMessage } from '../../../../lib/log/log.ts';
 import { parseObjectOrEmpty, stringifyScalar } from '../../../../model/json.ts';
-import type { Credentials } from './credentials.ts';
+import type { KubeCredentials } from './credentials.ts';
 
 export const API_LIMITS = {
   bodyChars: 128 << 20,
@@ -37,27 +37,27 @@ export class ApiError extends Error {
   }
 }
 
-export type Query = Readonly<Record<string, string>>;
+export type KubeQuery = Readonly<Record<string, string>>;
 
-export interface WatchEvent {
+export interface KubeWatchEvent {
   readonly type: string;
   readonly object: unknown;
 }
 
 /** Both methods fail with an {@link ApiError}. */
 export interface KubernetesApi {
-  get(path: string, query: Query, signal: AbortSignal): Promise<unknown>;
+  get(path: string, query: KubeQuery, signal: AbortSignal): Promise<unknown>;
   /** Completes after a few seconds, when the server ends the response. Any other termination throws. */
-  watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncIterable<WatchEvent>;
+  watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncIterable<KubeWatchEvent>;
 }
 
 export class ApiClient implements KubernetesApi {
-  readonly #credentials: Credentials;
+  readonly #credentials: KubeCredentials;
   readonly #limits: typeof API_LIMITS;
   readonly #transport: typeof http | typeof https;
   readonly #agent: http.Agent;
 
-  constructor(credentials: Credentials, limits = API_LIMITS) {
+  constructor(credentials: KubeCredentials, limits = API_LIMITS) {
     this.#credentials = credentials;
     this.#limits = limits;
     this.#transport = credentials.server.startsWith('https:') ? https : http;
@@ -65,7 +65,7 @@ export class ApiClient implements KubernetesApi {
     this.#agent = new this.#transport.Agent({ keepAlive: true, timeout: limits.connectMs });
   }
 
-  async get(path: string, query: Query, signal: AbortSignal): Promise<unknown> {
+  async get(path: string, query: KubeQuery, signal: AbortSignal): Promise<unknown> {
     const { requestSilenceMs, throttledRetries } = this.#limits;
     for (let retries = 0; ; retries++) {
       try {
@@ -78,7 +78,7 @@ export class ApiClient implements KubernetesApi {
     }
   }
 
-  async *watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncGenerator<WatchEvent> {
+  async *watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncGenerator<KubeWatchEvent> {
     const { watchSeconds, watchSilenceMs, eventChars } = this.#limits;
     const query = { watch: '1', allowWatchBookmarks: 'true', timeoutSeconds: String(watchSeconds), resourceVersion };
     try {
@@ -104,7 +104,7 @@ export class ApiClient implements KubernetesApi {
     this.#agent.destroy();
   }
 
-  async #open(path: string, query: Query, silenceMs: number, signal: AbortSignal): Promise<IncomingMessage> {
+  async #open(path: string, query: KubeQuery, silenceMs: number, signal: AbortSignal): Promise<IncomingMessage> {
     const { token, ...tls } = await this.#credentials.read();
     const url = `${this.#credentials.server}${path}?${new URLSearchParams(query).toString()}`;
     const headers = {
@@ -160,8 +160,8 @@ export class ApiClient implements KubernetesApi {
 }
 
 /** Errors such as 410 Gone also arrive as events in a successful response. */
-function parseEvent(line: string): WatchEvent {
-  const event = JSON.parse(line) as WatchEvent;
+function parseEvent(line: string): KubeWatchEvent {
+  const event = JSON.parse(line) as KubeWatchEvent;
   if (event.type !== 'ERROR') return event;
   const { code, message, details } = event.object as Status;
   throw new ApiError(`${code} ${message}`, code, toRetryDelay(code, details?.retryAfterSeconds));

@@ -37,7 +37,7 @@ const statusSchema = z
   .refine((status) => status.token || (status.clientCertificateData && status.clientKeyData));
 type PluginStatus = z.infer<typeof statusSchema>;
 
-export class Credentials {
+export class KubeCredentials {
   readonly #options: AccessOptions;
   readonly #closeController = new AbortController();
   #access: ApiAccess;

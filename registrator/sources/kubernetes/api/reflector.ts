@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Backoff, onAbort, sleep } from '../../../../lib/async/wait.ts';
 import { ApiError, type KubernetesApi } from './client.ts';
-import { type ApiObject, checkCount, formatObjectKey, listAll, type Resource } from './resources.ts';
+import { type ApiObject, checkCount, formatObjectKey, type KubeResource, listAll } from './resources.ts';
 
 export const RETRY_MS = { first: 100, longest: 5_000 } as const;
 /** A watch that ends sooner than this was cut short and does not prove that the cache is current. */
@@ -22,7 +22,7 @@ export interface ReflectorEvents<T> {
 
 export class Reflector<T> {
   readonly #api: KubernetesApi;
-  readonly #resource: Resource<T>;
+  readonly #resource: KubeResource<T>;
   readonly #events: ReflectorEvents<T>;
   readonly #objects = new Map<string, T>();
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
@@ -33,7 +33,7 @@ export class Reflector<T> {
   #version = '';
   #lastPageAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(api: KubernetesApi, resource: Resource<T>, events: ReflectorEvents<T>) {
+  constructor(api: KubernetesApi, resource: KubeResource<T>, events: ReflectorEvents<T>) {
     this.#api = api;
     this.#resource = resource;
     this.#events = events;

@@ -7,7 +7,7 @@ import type { Endpoint, EndpointSlice } from 'kubernetes-types/discovery/v1.js';
 import type { ListMeta, ObjectMeta } from 'kubernetes-types/meta/v1.js';
 import type { Protocol } from '../../../../model/services/instance.ts';
 import { LABEL_PREFIX } from '../../../definitions/labels/settings.ts';
-import { ApiError, type KubernetesApi, type Query } from './client.ts';
+import { ApiError, type KubeQuery, type KubernetesApi } from './client.ts';
 
 export const SERVICE_LABEL = 'kubernetes.io/service-name';
 const PAGE_SIZE = 250;
@@ -18,7 +18,7 @@ export interface ApiObject {
   readonly metadata?: ObjectMeta;
 }
 
-export interface Resource<T> {
+export interface KubeResource<T> {
   readonly path: string;
   reduce(object: ApiObject): T;
 }
@@ -67,7 +67,7 @@ export interface KubeNode {
   readonly addresses: readonly string[];
 }
 
-export const SERVICES: Resource<KubeService> = {
+export const SERVICES: KubeResource<KubeService> = {
   path: '/api/v1/services',
   reduce: ({ metadata, spec, status }: Service) => ({
     namespace: metadata?.namespace ?? '',
@@ -89,7 +89,7 @@ export const SERVICES: Resource<KubeService> = {
   }),
 };
 
-export const SLICES: Resource<KubeSlice> = {
+export const SLICES: KubeResource<KubeSlice> = {
   path: '/apis/discovery.k8s.io/v1/endpointslices',
   reduce: ({ metadata, addressType, ports, endpoints }: EndpointSlice) => ({
     service: `${metadata?.namespace}/${metadata?.labels?.[SERVICE_LABEL] ?? ''}`,
@@ -99,7 +99,7 @@ export const SLICES: Resource<KubeSlice> = {
   }),
 };
 
-export const NODES: Resource<KubeNode> = {
+export const NODES: KubeResource<KubeNode> = {
   path: '/api/v1/nodes',
   reduce: ({ status }: Node) => ({
     addresses: ['InternalIP', 'ExternalIP'].flatMap((addressType) =>
@@ -125,12 +125,12 @@ export const formatObjectKey = ({ metadata }: ApiObject): string =>
 /** Reads all pages at one resource version. */
 export async function listAll<T>(
   api: KubernetesApi,
-  resource: Resource<T>,
+  resource: KubeResource<T>,
   signal: AbortSignal,
-  { selectors, onPage }: { selectors?: Query; onPage?: () => void } = {},
+  { selectors, onPage }: { selectors?: KubeQuery; onPage?: () => void } = {},
 ): Promise<{ objects: Map<string, T>; version: string }> {
   const objects = new Map<string, T>();
-  let query: Query = { ...selectors, limit: String(PAGE_SIZE) };
+  let query: KubeQuery = { ...selectors, limit: String(PAGE_SIZE) };
   for (;;) {
     const page = (await api.get(resource.path, query, signal)) as { metadata?: ListMeta; items?: ApiObject[] | null };
     const { resourceVersion: version, continue: next } = page.metadata ?? {};
@@ -144,7 +144,7 @@ export async function listAll<T>(
   }
 }
 
-export function checkCount({ path }: Resource<unknown>, count: number): void {
+export function checkCount({ path }: KubeResource<unknown>, count: number): void {
   if (count > OBJECTS_MAX) throw new ApiError(`${path} has more than ${OBJECTS_MAX} objects`);
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Replica } from '../../../../confd/routes/certificates/replica.ts';
+import { CertificateReplica } from '../../../../confd/routes/certificates/replica.ts';
 import { LIMITS_PATH } from '../../../../model/certificates/record-keys.ts';
 import type { GroupRecord } from '../../../../model/certificates/records.ts';
 import { replaceValue } from '../../../../model/certificates/register.ts';
@@ -18,13 +18,13 @@ const isNeverInUse = () => false;
 
 const CERTIFICATE: GroupRecord = { path: PATH, content: createRegister(1_000, END_MS) };
 
-function createReplica(...records: GroupRecord[]): Replica {
-  const replica = new Replica([], () => {});
+function createReplica(...records: GroupRecord[]): CertificateReplica {
+  const replica = new CertificateReplica([], () => {});
   for (const record of records) replica.apply(record.path, toStored(record));
   return replica;
 }
 
-describe('Replica.expire', () => {
+describe('CertificateReplica.expire', () => {
   it.each([
     { name: "the CA's time", evidence: confirm(LATER_MS) },
     {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { LETS_ENCRYPT, LETS_ENCRYPT_LIMITS } from '../../../../confd/routes/certificates/settings.ts';
-import { Budget } from '../../../../confd/routes/issuer/budget.ts';
+import { IssuanceBudget } from '../../../../confd/routes/issuer/budget.ts';
 import { NO_USAGE } from '../../../../model/certificates/limit-state.ts';
 
 const SETTINGS = { directory: LETS_ENCRYPT, limits: LETS_ENCRYPT_LIMITS };
@@ -14,7 +14,7 @@ function drain(...services: string[]) {
   const counts = services.map((service) => {
     let count = 0;
     for (; count < 100; count++) {
-      const budget = new Budget(state, SETTINGS, NOW_MS);
+      const budget = new IssuanceBudget(state, SETTINGS, NOW_MS);
       if (budget.findShortage(['domain'], toDemand(service))) break;
       state = budget.spend(['domain'], toDemand(service));
     }
@@ -23,21 +23,22 @@ function drain(...services: string[]) {
   return { state, counts };
 }
 
-describe('Budget', () => {
+describe('IssuanceBudget', () => {
   it('gives each service four fifths of what the others have left', () => {
     expect(drain('a', 'b', 'c', 'd').counts).toEqual([39, 8, 1, 0]);
   });
 
   it.each([[['a']], [['a', 'b', 'c']]])('names the time of the next token after %j', (services) => {
     const { state } = drain(...services);
-    const findShortage = (nowMs: number) => new Budget(state, SETTINGS, nowMs).findShortage(['domain'], toDemand('a'));
+    const findShortage = (nowMs: number) =>
+      new IssuanceBudget(state, SETTINGS, nowMs).findShortage(['domain'], toDemand('a'));
     const { untilMs } = findShortage(NOW_MS)!;
     expect(findShortage(untilMs - 2)?.limit).toBe('domain');
     expect(findShortage(untilMs)).toBeUndefined();
   });
 
   it('does not ask again at once if only claims are in the way', () => {
-    const budget = new Budget(NO_USAGE, SETTINGS, NOW_MS);
+    const budget = new IssuanceBudget(NO_USAGE, SETTINGS, NOW_MS);
     for (const service of `${'a'.repeat(36)}bbb`) budget.claim(['domain'], toDemand(service));
     expect(budget.findShortage(['domain'], toDemand('a'))!.untilMs).toBeGreaterThan(NOW_MS + 60_000);
   });
@@ -45,13 +46,15 @@ describe('Budget', () => {
   it('keeps domains and CAs apart', () => {
     const { state } = drain('a');
     const staging = { ...SETTINGS, directory: 'https://staging.test' };
-    expect(new Budget(state, SETTINGS, NOW_MS).findShortage(['domain'], toDemand('a', 'example.net'))).toBeUndefined();
-    expect(new Budget(state, staging, NOW_MS).findShortage(['domain'], toDemand('a'))).toBeUndefined();
+    expect(
+      new IssuanceBudget(state, SETTINGS, NOW_MS).findShortage(['domain'], toDemand('a', 'example.net')),
+    ).toBeUndefined();
+    expect(new IssuanceBudget(state, staging, NOW_MS).findShortage(['domain'], toDemand('a'))).toBeUndefined();
   });
 
   it('withholds claimed tokens without spending them', () => {
     const { state } = drain('a', 'b');
-    const budget = new Budget(state, SETTINGS, NOW_MS);
+    const budget = new IssuanceBudget(state, SETTINGS, NOW_MS);
     budget.claim(['domain'], toDemand('c'));
     expect(budget.findShortage(['domain'], toDemand('d'))?.limit).toBe('domain');
     expect(budget.spend(['domain'], toDemand('c'))).toEqual(drain('a', 'b', 'c').state);

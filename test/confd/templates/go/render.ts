@@ -1,5 +1,5 @@
 import { KeyTree } from '../../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../../confd/keys/reader.ts';
 import { GoTemplate } from '../../../../confd/templates/go/template.ts';
 import { bytesToText } from '../../../../lib/text/byte-text.ts';
 import { keys } from './expected.ts';
@@ -13,7 +13,7 @@ export function render(source: string): string {
   for (const [key, value] of Object.entries(keys)) tree.set(key, bytesToText(Buffer.from(value, 'latin1')));
   const names = { addresses: () => [], services: () => [] };
   return new GoTemplate('/etc/confd/templates/test.tmpl', source).render({
-    keys: new Reader(tree, '', ['']),
+    keys: new TrackingReader(tree, '', ['']),
     names,
     now,
   });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KeyTree } from '../../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../../confd/keys/reader.ts';
 import { compileTemplate } from '../../../../confd/templates/template-engine.ts';
 
 function render(engine: 'go' | 'handlebars', template: string, value: string): string {
@@ -8,7 +8,7 @@ function render(engine: 'go' | 'handlebars', template: string, value: string): s
   tree.set('/a', value);
   const context = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
   return compileTemplate('t', Buffer.from(template), engine)
-    .render(new Reader(tree, '', ['']), context)
+    .render(new TrackingReader(tree, '', ['']), context)
     .toString();
 }
 

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client, type KeyValue } from '../../../../client/index.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { KeyValue as KeyValueType } from '../../../../core/wire/messages.ts';
-import type { Entry } from '../../../../ctl/commands/import-export/export-file.ts';
+import type { ExportEntry } from '../../../../ctl/commands/import-export/export-file.ts';
 import {
   EXPORT_FOOTER,
   formatExportEntry,
@@ -28,9 +28,9 @@ beforeAll(async () => {
 });
 afterAll(() => rm(dir, { recursive: true, force: true }));
 
-const parseEntries = async (text: string | Uint8Array): Promise<Entry[]> => {
+const parseEntries = async (text: string | Uint8Array): Promise<ExportEntry[]> => {
   await writeFile(path, text);
-  const all: Entry[] = [];
+  const all: ExportEntry[] = [];
   for await (const entries of (await validateExportFile(path, 'keys.json')).entries()) all.push(...entries);
   return all;
 };

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type FetchHandler, serveFetch } from '../../../../lib/grpc/http2/fetch.ts';
 import { Flag, FrameType, Setting } from '../../../../lib/grpc/http2/frames.ts';
 import type { HeaderField } from '../../../../lib/grpc/http2/header-list.ts';
-import { createListener, type Listener } from '../../../../server/transport/listen/http2-listener.ts';
+import { createListener, type Http2Listener } from '../../../../server/transport/listen/http2-listener.ts';
 import { Client, data, destroyClients, headers, open, POST, REQUEST, rst, settle, windowUpdate } from './support.ts';
 
 afterEach(destroyClients);
@@ -281,7 +281,7 @@ describe('serveFetch', () => {
 });
 
 describe('node:http2 as the client', () => {
-  let listener: Listener;
+  let listener: Http2Listener;
   let session: http2.ClientHttp2Session;
 
   beforeAll(async () => {

@@ -1,6 +1,13 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { ErrorCode, encodeFrame, Flag, FrameType, readUint32, Setting } from '../../../../lib/grpc/http2/frames.ts';
+import {
+  encodeFrame,
+  Flag,
+  FrameType,
+  Http2ErrorCode,
+  readUint32,
+  Setting,
+} from '../../../../lib/grpc/http2/frames.ts';
 import { HTTP2_DEFAULTS } from '../../../../lib/grpc/http2/limits.ts';
 import type { Http2Stream } from '../../../../lib/grpc/http2/stream.ts';
 import { scaleRuns } from '../../../support/tier.ts';
@@ -110,7 +117,7 @@ describe('sending', () => {
     expect(stream.reserveBody(1)).toBeUndefined();
     await settle();
     expect(client.body(1).toString()).toBe(`${'a'.repeat(16_384)}${'b'.repeat(10_000)}${'c'.repeat(3_617)}d`);
-    stream.reset(ErrorCode.CANCEL);
+    stream.reset(Http2ErrorCode.CANCEL);
     expect(stream.reserveBody(1)).toBeUndefined();
     client.destroy();
   });
@@ -221,7 +228,7 @@ describe('sending', () => {
     stream.sendData(Buffer.alloc(1));
     await settle();
     expect(client.resets).toEqual(['1 INTERNAL_ERROR']);
-    expect(seen).toMatchObject({ closes: 1, reason: { by: 'local', code: ErrorCode.INTERNAL_ERROR } });
+    expect(seen).toMatchObject({ closes: 1, reason: { by: 'local', code: Http2ErrorCode.INTERNAL_ERROR } });
     expect(client.connection.queuedBytes).toBe(0);
     expect(other.closed).toBe(false);
     client.destroy();
@@ -388,7 +395,7 @@ describe('receiving', () => {
   it('immediately returns the credit for data sent to a reset stream', async () => {
     const client = await connectToSilentServer({ connectionWindowBytes: 65_535 });
     await client.send(open(1));
-    client.streams[0]!.reset(ErrorCode.CANCEL);
+    client.streams[0]!.reset(Http2ErrorCode.CANCEL);
     await client.send(...[1, 2, 3].map(() => data(1, Buffer.alloc(16_384))));
     expect(listWindowUpdates(client, 0)).toEqual([2 * 16_384]); // sent when half of the window is free
     expect(client.goaway).toBeUndefined();

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ErrorCode, encodeFrame, Flag, FrameType, STREAM_ID_MAX } from '../../../../lib/grpc/http2/frames.ts';
+import { encodeFrame, Flag, FrameType, Http2ErrorCode, STREAM_ID_MAX } from '../../../../lib/grpc/http2/frames.ts';
 import { Client, data, destroyClients, headers, open, ping, recordStream, rst, settle } from './support.ts';
 
 const OK: [string, string][] = [[':status', '200']];
@@ -45,8 +45,8 @@ describe('a stream', () => {
     const client = await connectClient(neverRespond);
     await client.send(open(1));
     const seen = recordStream(client.streams[0]!);
-    await client.send(rst(1, ErrorCode.CANCEL));
-    expect(seen).toMatchObject({ closes: 1, ended: false, reason: { by: 'peer', code: ErrorCode.CANCEL } });
+    await client.send(rst(1, Http2ErrorCode.CANCEL));
+    expect(seen).toMatchObject({ closes: 1, ended: false, reason: { by: 'peer', code: Http2ErrorCode.CANCEL } });
     client.destroy();
     expect(seen.closes).toBe(1);
   });
@@ -64,7 +64,7 @@ describe('a stream', () => {
     expect(stream.sendData(Buffer.from('x'))).toBe(true);
     stream.sendTrailers(Buffer.from([0x89]));
     stream.respond(Buffer.from([0x88]), Buffer.from('x'), Buffer.from([0x89]));
-    stream.reset(ErrorCode.CANCEL);
+    stream.reset(Http2ErrorCode.CANCEL);
     client.connection.shutdown();
     client.connection.flush();
     client.destroy();
@@ -141,13 +141,13 @@ describe('shutdown', () => {
     client.connection.shutdown();
     client.connection.shutdown();
     await settle();
-    expect(listGoaways(client)).toEqual([[STREAM_ID_MAX, ErrorCode.NO_ERROR]]);
+    expect(listGoaways(client)).toEqual([[STREAM_ID_MAX, Http2ErrorCode.NO_ERROR]]);
     const notice = client.filterFrames(FrameType.PING)[0]!;
     // The peer sent this request before it received the GOAWAY.
     await client.send(headers(3));
     expect(client.streams.map((stream) => stream.id)).toEqual([1, 3]);
     await client.send(encodeFrame(FrameType.PING, Flag.ACK, 0, notice.payload));
-    expect(listGoaways(client)[1]).toEqual([3, ErrorCode.NO_ERROR]);
+    expect(listGoaways(client)[1]).toEqual([3, Http2ErrorCode.NO_ERROR]);
     await client.send(headers(5), open(7), data(7, 'ignored'), data(7, '', true));
     expect(client.streams).toHaveLength(2);
     expect(client.resets).toEqual([]);
@@ -161,7 +161,7 @@ describe('shutdown', () => {
     expect(client.finished).toBe(true);
     expect(client.goaway).toBe('NO_ERROR');
     vi.advanceTimersByTime(2_000);
-    expect(client.ended).toEqual({ code: ErrorCode.NO_ERROR, text: 'shut down' });
+    expect(client.ended).toEqual({ code: Http2ErrorCode.NO_ERROR, text: 'shut down' });
   });
 
   it('closes an idle connection as soon as the peer acknowledges the shutdown notice', async () => {
@@ -273,7 +273,7 @@ describe('keepalive', () => {
     vi.advanceTimersByTime(18_000);
     expect(client.ended).toBeUndefined();
     vi.advanceTimersByTime(3_000);
-    expect(client.ended).toEqual({ code: ErrorCode.NO_ERROR, text: 'keepalive timeout: no response to a ping' });
+    expect(client.ended).toEqual({ code: Http2ErrorCode.NO_ERROR, text: 'keepalive timeout: no response to a ping' });
     expect(seen.reason?.by).toBe('connection');
   });
 

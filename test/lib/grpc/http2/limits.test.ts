@@ -1,6 +1,6 @@
 import { getDefaultHighWaterMark } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ErrorCode, encodeFrame, Flag, FrameType, Setting } from '../../../../lib/grpc/http2/frames.ts';
+import { encodeFrame, Flag, FrameType, Http2ErrorCode, Setting } from '../../../../lib/grpc/http2/frames.ts';
 import { encodeHeaderBlock, HpackEncoder } from '../../../../lib/grpc/http2/hpack.ts';
 import { HTTP2_DEFAULTS, resolveLimits } from '../../../../lib/grpc/http2/limits.ts';
 import {
@@ -38,7 +38,7 @@ async function expectEnhanceYourCalm(client: Client, debug: string): Promise<voi
   expect(client.goawayDebug).toBe(debug);
   expect(client.finished).toBe(true);
   client.destroy();
-  expect(client.ended).toEqual({ code: ErrorCode.ENHANCE_YOUR_CALM, text: debug });
+  expect(client.ended).toEqual({ code: Http2ErrorCode.ENHANCE_YOUR_CALM, text: debug });
 }
 
 afterEach(destroyClients);
@@ -445,7 +445,7 @@ describe('timeouts', () => {
     expect(client.socket.destroyed).toBe(false);
     await advanceTime(2_000);
     expect(client.socket.destroyed).toBe(true);
-    expect(client.ended?.code).toBe(ErrorCode.PROTOCOL_ERROR);
+    expect(client.ended?.code).toBe(Http2ErrorCode.PROTOCOL_ERROR);
   });
 });
 

@@ -7,11 +7,11 @@ import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../..
 import { FrameReader } from '../../../../lib/grpc/http2/frame-reader.ts';
 import {
   CLIENT_PREFACE,
-  ErrorCode,
   encodeFrame,
   encodeSettings,
   Flag,
   FrameType,
+  Http2ErrorCode,
   putUint32,
   readUint32,
 } from '../../../../lib/grpc/http2/frames.ts';
@@ -192,7 +192,10 @@ export class Client {
 }
 
 export function formatErrorCode(code: number): string {
-  return Object.keys(ErrorCode).find((name) => ErrorCode[name as keyof typeof ErrorCode] === code) ?? `${code}`;
+  return (
+    Object.keys(Http2ErrorCode).find((name) => Http2ErrorCode[name as keyof typeof Http2ErrorCode] === code) ??
+    `${code}`
+  );
 }
 
 /** Responds with 200 `ok` once the request is complete. */
@@ -275,7 +278,7 @@ export function uint32Frame(type: number, streamId: number, value: number): Buff
 
 export const windowUpdate = (streamId: number, bytes: number): Buffer =>
   uint32Frame(FrameType.WINDOW_UPDATE, streamId, bytes);
-export const rst = (streamId: number, code: number = ErrorCode.CANCEL): Buffer =>
+export const rst = (streamId: number, code: number = Http2ErrorCode.CANCEL): Buffer =>
   uint32Frame(FrameType.RST_STREAM, streamId, code);
 export const ping = (payload = 'abcdefgh', flags = 0): Buffer =>
   encodeFrame(FrameType.PING, flags, 0, Buffer.from(payload));

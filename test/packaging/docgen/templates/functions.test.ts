@@ -2,7 +2,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { KeyTree } from '../../../../confd/keys/key-tree.ts';
-import { Reader } from '../../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../../confd/keys/reader.ts';
 import { RouteCatalog } from '../../../../confd/routes/route-catalog.ts';
 import { ServiceCatalog } from '../../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../../confd/services/service-reader.ts';
@@ -15,7 +15,7 @@ import { METHODS } from '../../../../lib/go-template/scratch.ts';
 import { silentLogger } from '../../../../lib/log/log.ts';
 import { KnownNodes } from '../../../../model/fleet/known-nodes.ts';
 import { formatDefaultId } from '../../../../model/services/instance.ts';
-import type { Language } from '../../../../packaging/docgen/templates/functions/function.ts';
+import type { TemplateLanguage } from '../../../../packaging/docgen/templates/functions/function.ts';
 import { FUNCTION_GROUPS } from '../../../../packaging/docgen/templates/functions/groups.ts';
 import { INSTANCE_FIELDS } from '../../../../packaging/docgen/templates/instance-fields.ts';
 import {
@@ -33,7 +33,7 @@ const usages = functions.flatMap(([name, usage]) =>
     Object.entries(templates).map(([language, template]) => ({
       name,
       parameters,
-      language: language as Language,
+      language: language as TemplateLanguage,
       template,
       output,
     })),
@@ -74,10 +74,10 @@ const names: NameLookups = {
   services: (name) => (name === srv.name ? [srv] : []),
 };
 
-function render(language: Language, template: string): string {
+function render(language: TemplateLanguage, template: string): string {
   const tree = new KeyTree();
   for (const [key, value] of Object.entries(SAMPLE_KEYS)) tree.set(key, value);
-  const keys = new Reader(tree, '', ['']);
+  const keys = new TrackingReader(tree, '', ['']);
   const engine = language === 'handlebars' ? 'handlebars' : 'go';
   const included = new Map([[include.name, Buffer.from(include.text)]]);
   const services = new ServiceReader(catalog, keys, true);
@@ -86,7 +86,7 @@ function render(language: Language, template: string): string {
     .toString();
 }
 
-function listDocumented(language: Language): string[] {
+function listDocumented(language: TemplateLanguage): string[] {
   return usages.flatMap((usage) => (usage.language === language ? usage.name : [])).sort();
 }
 
@@ -107,7 +107,7 @@ describe('the reference describes exactly', () => {
   });
 
   it('the fields of an instance', () => {
-    const listFields = (language: Language): string[] =>
+    const listFields = (language: TemplateLanguage): string[] =>
       Object.keys(JSON.parse(render(language, '{{toJson (index (service "web") 0)}}'))).sort();
     expect(Object.keys(INSTANCE_FIELDS).sort()).toEqual(
       [...new Set([...listFields('go'), ...listFields('ctmpl')])].sort(),

@@ -18,13 +18,13 @@ import {
 } from '../../../../registrator/agent/state/state-file.ts';
 import { HealthMonitor } from '../../../../registrator/health/monitor.ts';
 import { WithdrawalGuard } from '../../../../registrator/health/withdrawal-guard.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import { advanceTime } from '../../../support/advance-time.ts';
 import { scaleRuns } from '../../../support/tier.ts';
 import { createRecordingLog } from '../../store.ts';
 
 const TTL_MS = 15_000;
-const web: Service = {
+const web: AgentService = {
   name: 'web',
   id: 'a',
   ip: '10.0.0.1',
@@ -62,7 +62,7 @@ class Host {
       memory,
       monitor,
       heartbeats: new Heartbeats(),
-      web: (): Service => state.services().get('web/a')!,
+      web: (): AgentService => state.services().get('web/a')!,
       async exit(exitMode: 'restart' | 'stop' | 'kill'): Promise<void> {
         isAlive = exitMode !== 'kill';
         await memory.close(exitMode === 'restart');
@@ -72,7 +72,7 @@ class Host {
   }
 }
 
-function withCheck(probe: Probe, settings: Partial<Check> = {}): Service {
+function withCheck(probe: Probe, settings: Partial<Check> = {}): AgentService {
   return { ...web, checks: [{ ...CHECK_DEFAULTS, graceMs: 0, probe, ...settings }] };
 }
 

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../../lib/log/log.ts';
 import { parseConsulRegistration } from '../../../../registrator/definitions/consul/form.ts';
 import { parseNativeRegistration } from '../../../../registrator/definitions/native/registration.ts';
 import type { SourceContext } from '../../../../registrator/definitions/source-context.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import { REGISTRATIONS_MAX, Registrations } from '../../../../registrator/sources/api/registrations.ts';
 
 const context: SourceContext = {
@@ -18,7 +18,7 @@ const context: SourceContext = {
 
 describe('registrations', () => {
   let source: Registrations;
-  let groups: Map<string, readonly Service[]>;
+  let groups: Map<string, readonly AgentService[]>;
 
   beforeEach(() => {
     groups = new Map();

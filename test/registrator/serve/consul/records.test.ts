@@ -15,7 +15,7 @@ import {
 import { createInvalidRecordLogger, REPORTS_MAX } from '../../../../registrator/serve/consul/kv/invalid-records.ts';
 import { parseSession } from '../../../../registrator/serve/consul/kv/session.ts';
 import { Sessions } from '../../../../registrator/serve/consul/kv/sessions.ts';
-import { KvStore } from '../../../../registrator/serve/consul/kv/store.ts';
+import { ConsulKvStore } from '../../../../registrator/serve/consul/kv/store.ts';
 import { scaleRuns } from '../../../support/tier.ts';
 import { createRecordingLog, type RunningStore, startStore } from '../../store.ts';
 import { startApiAgent } from '../api/agent.ts';
@@ -154,7 +154,7 @@ it('releases the remaining locks if the store rejects one release', async () => 
   for (const key of ['/config/a', '/config/b']) await abandonLock(key);
   const log = createRecordingLog();
   const onDamaged = createInvalidRecordLogger(log);
-  class RejectingKvStore extends KvStore {
+  class RejectingKvStore extends ConsulKvStore {
     override releaseLock(key: string): Promise<void> {
       return key === '/config/a' ? Promise.reject(rosterError('PermissionDenied')) : super.releaseLock(key);
     }
@@ -208,6 +208,6 @@ it.each([
     index: 0,
     session,
   };
-  const { failures } = await new KvStore(timeShiftedClient, () => {}).run([lock]);
+  const { failures } = await new ConsulKvStore(timeShiftedClient, () => {}).run([lock]);
   expect(failures.length > 0).toBe(isBlocked);
 });

@@ -6,7 +6,7 @@ import type { LocalChecks } from '../../../../registrator/serve/consul/agent/loc
 import { LocalSessions, SESSIONS_MAX } from '../../../../registrator/serve/consul/kv/local-sessions.ts';
 import { parseSessionRequest, toSessionView } from '../../../../registrator/serve/consul/kv/session.ts';
 import { Sessions } from '../../../../registrator/serve/consul/kv/sessions.ts';
-import { KvStore } from '../../../../registrator/serve/consul/kv/store.ts';
+import { ConsulKvStore } from '../../../../registrator/serve/consul/kv/store.ts';
 import { createRecordingLog, type RunningStore, startRelay, startStore } from '../../store.ts';
 
 class FakeChecks implements LocalChecks {
@@ -39,7 +39,7 @@ const onDamaged = () => {};
 
 function openSessions(checks: FakeChecks, { node = randomUUID() as string, endpoint = store.endpoint } = {}) {
   const client = new Client({ endpoints: [endpoint] });
-  const sessions = new Sessions(client, new KvStore(client, onDamaged), {
+  const sessions = new Sessions(client, new ConsulKvStore(client, onDamaged), {
     node,
     checks,
     onDamaged,

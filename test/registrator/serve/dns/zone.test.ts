@@ -2,7 +2,7 @@ import { type Answer, decode, encode, type RecordType } from 'dns-packet';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { LocalNode } from '../../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
-import { encodeReply, parseQuery, type Query, TCP_BYTES_MAX } from '../../../../registrator/serve/dns/message.ts';
+import { type DnsQuery, encodeReply, parseQuery, TCP_BYTES_MAX } from '../../../../registrator/serve/dns/message.ts';
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
 import { jsonPair, startFixedCatalog } from './fake-catalog.ts';
 
@@ -24,7 +24,7 @@ async function openZone(...pairs: ReturnType<typeof jsonPair>[]) {
   });
   const zone = new Zone({ domain: 'consul', datacenter: 'eu', catalog, nodes, ownAddress: () => undefined });
   const respond = (name: string, type: RecordType, bytesMax = TCP_BYTES_MAX, client = '') => {
-    const query = parseQuery(encode({ type: 'query', questions: [{ name, type }] })) as Query;
+    const query = parseQuery(encode({ type: 'query', questions: [{ name, type }] })) as DnsQuery;
     return decode(encodeReply(query, zone.answer(query.question), bytesMax, client));
   };
   const ask = (name: string, type: RecordType = 'A') => {

@@ -6,7 +6,7 @@ import { type ContainerInspect, negotiateApiVersion, parseEngineAddress } from '
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 import { parseAddressRules } from '../../../../registrator/address/rules.ts';
 import { parseTaggedRules } from '../../../../registrator/address/tagged.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import { parseSignal, parseUnixNanos } from '../../../../registrator/sources/docker/container.ts';
 import { parseFilter } from '../../../../registrator/sources/docker/filter.ts';
 import {
@@ -44,7 +44,7 @@ function describeWithOptions(
   const script = (text: string) => ({ text: `script ${text}`, run: async () => {} });
   return evaluateContainer({ container: inspected, state: 'up', peer, checks, script }, { ...options, ...overrides });
 }
-const listServices = (inspected: ContainerInspect, overrides = {}, peer?: ContainerInspect): Service[] =>
+const listServices = (inspected: ContainerInspect, overrides = {}, peer?: ContainerInspect): AgentService[] =>
   describeWithOptions(inspected, overrides, peer).ports.flatMap(({ services }) => services);
 /** Returns the reason why each skipped port was not registered, keyed by port. */
 const listSkipReasons = (inspected: ContainerInspect, overrides = {}): Record<string, string> =>

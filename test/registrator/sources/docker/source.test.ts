@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import { BODY_BYTES_MAX, CONCURRENT_INSPECTIONS_MAX, EVENT_CHARS_MAX } from '../../../../lib/docker/engine.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import {
   computeFingerprint,
   computePodmanPollMs,
@@ -16,7 +16,7 @@ import { FakeEngine } from './fake-engine.ts';
 
 let engine: FakeEngine;
 let source: DockerSource | undefined;
-let groups: Map<string, readonly Service[]>;
+let groups: Map<string, readonly AgentService[]>;
 /** Number of reports from the source. */
 let reportCount: number;
 let isReady: boolean;

@@ -3,7 +3,7 @@ import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import type { SwarmService } from '../../../../lib/docker/engine.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import { SwarmSource, type SwarmSourceOptions } from '../../../../registrator/sources/docker/swarm-source.ts';
 import { eventually } from '../../wait.ts';
 import { FakeEngine } from './fake-engine.ts';
@@ -11,7 +11,7 @@ import { FakeEngine } from './fake-engine.ts';
 describe('SwarmSource', () => {
   let engine: FakeEngine;
   let source: SwarmSource;
-  let groups: Map<string, readonly Service[]>;
+  let groups: Map<string, readonly AgentService[]>;
   let ready: boolean;
 
   beforeEach(async () => {

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import type { Logger } from '../../../../lib/log/log.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import { createApiSources } from '../../../../registrator/sources/api/sources.ts';
 import { FILE_BYTES_MAX, FILES_MAX } from '../../../../registrator/sources/files/read.ts';
 import { FileSource } from '../../../../registrator/sources/files/source.ts';
@@ -15,7 +15,7 @@ let directory: string;
 let source: FileSource;
 let isReady: boolean;
 /** Every report from the source, in order. */
-let reports: { file: string; services: readonly Service[]; complete: boolean }[];
+let reports: { file: string; services: readonly AgentService[]; complete: boolean }[];
 let errors: { file?: string; reason?: string }[];
 
 beforeEach(async () => {

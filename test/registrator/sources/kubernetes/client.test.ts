@@ -8,7 +8,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { stringify } from 'yaml';
 import { runRegistrator } from '../../../../registrator/cli/cli.ts';
 import { API_LIMITS, ApiClient } from '../../../../registrator/sources/kubernetes/api/client.ts';
-import { Credentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
+import { KubeCredentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
 import { findAccess } from '../../../../registrator/sources/kubernetes/api/kubeconfig.ts';
 import { hasOpenssl, TestCa, TlsDirectory } from '../../../server/transport/tls/certificate-authority.ts';
 import { startFaultProxy } from '../../../support/fault-proxy.ts';
@@ -58,7 +58,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
   }
 
   function connect(user: object = {}, cluster: object = {}, limits: Partial<typeof API_LIMITS> = {}) {
-    const credentials = new Credentials({ kubeconfig: writeConfig(user, cluster), env: {} });
+    const credentials = new KubeCredentials({ kubeconfig: writeConfig(user, cluster), env: {} });
     const client = new ApiClient(credentials, { ...API_LIMITS, connectMs: 60_000, ...limits });
     onTestFinished(() => client.close());
     return {

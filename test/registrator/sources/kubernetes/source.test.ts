@@ -3,12 +3,12 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { sleep } from '../../../../lib/async/wait.ts';
 import { silentLogger } from '../../../../lib/log/log.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import {
   ApiError,
+  type KubeQuery,
   type KubernetesApi,
-  type Query,
-  type WatchEvent,
+  type KubeWatchEvent,
 } from '../../../../registrator/sources/kubernetes/api/client.ts';
 import {
   type ApiObject,
@@ -39,7 +39,7 @@ class ModelApi implements KubernetesApi {
     this.#compactedVersion = this.#history.length;
   }
 
-  async get(path: string, query: Query, signal: AbortSignal): Promise<unknown> {
+  async get(path: string, query: KubeQuery, signal: AbortSignal): Promise<unknown> {
     const [version = this.#history.length, index = 0] = query.continue?.split(':').map(Number) ?? [];
     await sleep(this.pageMs, signal);
     this.#check(path, version, signal);
@@ -53,7 +53,7 @@ class ModelApi implements KubernetesApi {
     };
   }
 
-  async *watch(path: string, from: string, signal: AbortSignal): AsyncGenerator<WatchEvent> {
+  async *watch(path: string, from: string, signal: AbortSignal): AsyncGenerator<KubeWatchEvent> {
     let version = Number(from);
     for (let round = 0; round < 5; round++) {
       await sleep(1_000, signal);
@@ -144,7 +144,7 @@ class SourceHarness {
     silentLogger,
   );
   readonly #objects = new Map<string, Change>();
-  readonly #groups = new Map<string, readonly Service[]>();
+  readonly #groups = new Map<string, readonly AgentService[]>();
   reportCount = 0;
   instancesAtReady: string[] | undefined;
 

@@ -3,7 +3,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { API_LIMITS, ApiClient } from '../../../../registrator/sources/kubernetes/api/client.ts';
-import { Credentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
+import { KubeCredentials } from '../../../../registrator/sources/kubernetes/api/credentials.ts';
 import { Reflector } from '../../../../registrator/sources/kubernetes/api/reflector.ts';
 import { NODES } from '../../../../registrator/sources/kubernetes/api/resources.ts';
 import { createTempDirFactory } from '../../../ctl/temp-dirs.ts';
@@ -37,7 +37,7 @@ async function startApi(responders: Responder[], limits = API_LIMITS) {
     clusters: [{ name: 'c', cluster }],
   };
   const directory = await createDirectory({ config: JSON.stringify(config) });
-  const api = new ApiClient(new Credentials({ kubeconfig: `${directory}/config`, env: {} }), {
+  const api = new ApiClient(new KubeCredentials({ kubeconfig: `${directory}/config`, env: {} }), {
     ...limits,
     connectMs: 60_000,
   });

@@ -8,7 +8,7 @@ import { RosterError } from '../../../../core/errors.ts';
 import { createNodeConfig } from '../../../../core/node/deps.ts';
 import { Node } from '../../../../core/node/node.ts';
 import type { PeerMessage } from '../../../../core/node/peer-message.ts';
-import { ConfState, type Message, MessageType, newMessage } from '../../../../core/raft/messages.ts';
+import { ConfState, type Message, newMessage, RaftMessageType } from '../../../../core/raft/messages.ts';
 import { crc32 } from '../../../../core/util/crc32.ts';
 import { Prng } from '../../../../core/util/prng.ts';
 import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
@@ -95,7 +95,7 @@ export class RpcHarness {
 
   /** Delivers a heartbeat with `from` as the leader. */
   deliverHeartbeat(from: bigint, term = 1): void {
-    const raft: Message = { ...newMessage(MessageType.values.HEARTBEAT, this.node.id, term), from };
+    const raft: Message = { ...newMessage(RaftMessageType.values.HEARTBEAT, this.node.id, term), from };
     this.node.step({ from, to: this.node.id, raft, snapshot: 0n });
     this.settle();
   }

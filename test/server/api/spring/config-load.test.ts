@@ -17,7 +17,7 @@ import { createConfigApp } from '../../../../server/api/spring/app.ts';
 import { PLACEHOLDERS_MAX } from '../../../../server/api/spring/placeholders.ts';
 import { buildTree, CONTAINERS_MAX } from '../../../../server/api/spring/properties.ts';
 import { KEYS_MAX } from '../../../../server/api/spring/sources.ts';
-import { type Work, WorkQueue } from '../../../../server/api/spring/work-queue.ts';
+import { SlicedWorkQueue, type Work } from '../../../../server/api/spring/work-queue.ts';
 import { mountV2, type V2Options } from '../../../../server/api/v2/mount.ts';
 import { RpcHarness } from '../rpc/harness.ts';
 
@@ -172,7 +172,7 @@ it('yields to the event loop during a long job and between short jobs', async ()
       yield;
     }
   }
-  const queue = new WorkQueue(harness.context);
+  const queue = new SlicedWorkQueue(harness.context);
   await Promise.all(
     [100, ...Array<number>(100).fill(1)].map((length) => queue.run(work(length), { cancelled: false })),
   );

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { TurnScheduler } from '../../../../server/member/maintenance/turn-scheduler.ts';
+import { EventLoopScheduler } from '../../../../server/member/maintenance/turn-scheduler.ts';
 
 it('runs a task scheduled by a frame right after that frame, and defers other tasks to the event loop', async () => {
-  const { schedule, withTurn } = new TurnScheduler();
+  const { schedule, withTurn } = new EventLoopScheduler();
   const ran: string[] = [];
   withTurn(() => {
     schedule(() => {

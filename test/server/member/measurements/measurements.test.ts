@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { NodeDeps } from '../../../../core/node/deps.ts';
-import type { Entry } from '../../../../core/wire/stored.ts';
+import type { LogEntry } from '../../../../core/wire/stored.ts';
 import { DurationHistogram } from '../../../../server/member/measurements/duration-histogram.ts';
 import {
   Measurements,
@@ -9,7 +9,7 @@ import {
   WriteStages,
 } from '../../../../server/member/measurements/measurements.ts';
 
-const entry = (index: number) => ({ index, term: 1 }) as Entry;
+const entry = (index: number) => ({ index, term: 1 }) as LogEntry;
 
 function createFixture(slowApplyMs = 0) {
   const slow: SlowApply[] = [];
@@ -17,7 +17,7 @@ function createFixture(slowApplyMs = 0) {
   const walCallbacks: ((error?: Error) => void)[] = [];
   const scheduled: (() => void)[] = [];
   const wal = {
-    append: (_entries: readonly Entry[], _state: unknown, done: () => void) => void walCallbacks.push(done),
+    append: (_entries: readonly LogEntry[], _state: unknown, done: () => void) => void walCallbacks.push(done),
   };
   const reset = () => {};
   const deps = stages.observe({

@@ -8,7 +8,7 @@ import { Writable } from 'node:stream';
 import pino from 'pino';
 import { WebSocket, WebSocketServer } from 'ws';
 import { Chunk, PeerMessage } from '../../../../core/node/peer-message.ts';
-import { Message, MessageType } from '../../../../core/raft/messages.ts';
+import { Message, RaftMessageType } from '../../../../core/raft/messages.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import type { Member } from '../../../../core/wire/messages.ts';
 import { buildVersions } from '../../../../server/config/version.ts';
@@ -142,12 +142,12 @@ export async function waitForConnection(from: TestMember, to: { id: bigint }): P
 }
 
 export function raftMessage(
-  type: keyof typeof MessageType.values,
+  type: keyof typeof RaftMessageType.values,
   from: bigint,
   to: bigint,
   overrides: Partial<Message> = {},
 ) {
-  const message = { ...createDefaultMessage(Message), type: MessageType.values[type], from, to, ...overrides };
+  const message = { ...createDefaultMessage(Message), type: RaftMessageType.values[type], from, to, ...overrides };
   return { ...createDefaultMessage(PeerMessage), from, to, raft: message } satisfies PeerMessage;
 }
 

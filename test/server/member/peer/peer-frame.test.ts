@@ -7,10 +7,10 @@ import {
   Forward,
   ForwardReply,
   LeaderQuery,
-  LeaderResponse,
+  LeaderQueryResponse,
   PeerMessage,
 } from '../../../../core/node/peer-message.ts';
-import { MessageType } from '../../../../core/raft/messages.ts';
+import { RaftMessageType } from '../../../../core/raft/messages.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import { decodeFrame, encodeFrame, isUrgent } from '../../../../server/member/peer/peer-frame.ts';
 import { scaleRuns } from '../../../support/tier.ts';
@@ -69,16 +69,16 @@ describe('frames', () => {
 
 describe('urgent messages', () => {
   it('include queries, replies and all Raft messages except APPEND, but never messages that carry data', () => {
-    const urgent = Object.keys(MessageType.values).filter((type) =>
-      isUrgent(raftMessage(type as keyof typeof MessageType.values, 1n, 2n)),
+    const urgent = Object.keys(RaftMessageType.values).filter((type) =>
+      isUrgent(raftMessage(type as keyof typeof RaftMessageType.values, 1n, 2n)),
     );
-    expect(urgent).toEqual(Object.keys(MessageType.values).filter((type) => type !== 'APPEND'));
+    expect(urgent).toEqual(Object.keys(RaftMessageType.values).filter((type) => type !== 'APPEND'));
     const parts: [Partial<PeerMessage>, boolean][] = [
       [{ forward: createDefaultMessage(Forward) }, false],
       [{ chunk: createDefaultMessage(Chunk) }, false],
       [{ forward_reply: createDefaultMessage(ForwardReply) }, true],
       [{ ask: createDefaultMessage(LeaderQuery) }, true],
-      [{ answer: createDefaultMessage(LeaderResponse) }, true],
+      [{ answer: createDefaultMessage(LeaderQueryResponse) }, true],
       [{ chunk_request: createDefaultMessage(ChunkRequest) }, true],
     ];
     for (const [part, expected] of parts)

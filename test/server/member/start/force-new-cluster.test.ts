@@ -10,24 +10,24 @@ import {
 } from '../../../../core/raft/conf-change.ts';
 import type { ConfState } from '../../../../core/raft/messages.ts';
 import { decode, encode } from '../../../../core/wire/binary.ts';
-import { type Entry, EntryType, MemberChange } from '../../../../core/wire/stored.ts';
+import { EntryType, type LogEntry, MemberChange } from '../../../../core/wire/stored.ts';
 import { buildForcedEntries } from '../../../../server/member/start/force-new-cluster.ts';
 
 const { ADD_VOTER, ADD_LEARNER, REMOVE } = ConfChangeType.values;
 const EMPTY_BYTES = new Uint8Array(0);
-const normalEntry = (index: number, term: number): Entry => ({
+const normalEntry = (index: number, term: number): LogEntry => ({
   type: EntryType.values.NORMAL,
   index,
   term,
   data: EMPTY_BYTES,
 });
 
-function confChangeEntry(index: number, term: number, changes: ConfChange['changes'], transition = 0): Entry {
+function confChangeEntry(index: number, term: number, changes: ConfChange['changes'], transition = 0): LogEntry {
   const change = { transition: transition as ConfChange['transition'], changes, context: EMPTY_BYTES };
   return { type: EntryType.values.CONF_CHANGE, index, term, data: encode(ConfChange, change) };
 }
 
-function createLog(entries: readonly Entry[], commit: number): RecoveredLog {
+function createLog(entries: readonly LogEntry[], commit: number): RecoveredLog {
   const first = entries[0]!;
   return { hardState: { term: 7, vote: 2n, commit }, prevIndex: first.index - 1, prevTerm: 3, entries };
 }

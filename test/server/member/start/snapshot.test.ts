@@ -5,7 +5,7 @@ import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../../core/wire/binary.ts';
 import { KeyValue } from '../../../../core/wire/messages.ts';
-import type { Entry, HardState } from '../../../../core/wire/stored.ts';
+import type { HardState, LogEntry } from '../../../../core/wire/stored.ts';
 import type { Bootstrap } from '../../../../server/member/start/bootstrap.ts';
 import { openStorage } from '../../../../server/member/start/open-storage.ts';
 import type { Storage } from '../../../../server/member/start/storage.ts';
@@ -100,7 +100,7 @@ function expectSameState(storage: Storage, other: Harness): void {
   expect(machine.lessor.timeToLive(1n)!.keys().sort()).toEqual(other.machine.lessor.timeToLive(1n)!.keys().sort());
 }
 
-const entry = (index: number, term: number): Entry => ({ index, term, type: 0, data: Buffer.from('x') });
+const entry = (index: number, term: number): LogEntry => ({ index, term, type: 0, data: Buffer.from('x') });
 const initialHardState: HardState = { term: 1, vote: 9n, commit: 1 };
 
 describe('installing a snapshot', () => {

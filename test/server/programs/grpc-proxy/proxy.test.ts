@@ -10,7 +10,7 @@ import { AUTHOR_HEADER, ChangesRequest, REASON_HEADER } from '../../../../core/w
 import * as m from '../../../../core/wire/messages.ts';
 import { SCHEMAS_PREFIX } from '../../../../model/schemas/schema.ts';
 import { readProxyFlags } from '../../../../server/programs/grpc-proxy/flags.ts';
-import { Registration } from '../../../../server/programs/grpc-proxy/registration.ts';
+import { ProxyRegistration } from '../../../../server/programs/grpc-proxy/registration.ts';
 import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
 import { createRecordingLog } from '../../../registrator/store.ts';
 import { startDns } from '../../../support/dns.ts';
@@ -310,7 +310,7 @@ describe('the member list', () => {
     await directClient.put(schemaKey, '{"additionalProperties": false}');
     const log = createRecordingLog();
     const options = { prefix: '/rejected', address: 'one:23790', name: 'one', ttlSeconds: 60 };
-    const registration = new Registration({ ...options, client, log });
+    const registration = new ProxyRegistration({ ...options, client, log });
     cleanups.push(() => registration.close());
     await expect
       .poll(() => log.lines, POLL_OPTIONS)

@@ -1,6 +1,11 @@
 /** Writes and reads etcd database files in memory. */
 import { BboltReader } from '../../../../server/storage/bbolt/reader.ts';
-import { BboltWriter, encodeMetaPages, type Layout, type PageSink } from '../../../../server/storage/bbolt/writer.ts';
+import {
+  BboltWriter,
+  encodeMetaPages,
+  type PageLayout,
+  type PageSink,
+} from '../../../../server/storage/bbolt/writer.ts';
 
 export interface Row {
   readonly key: string;
@@ -10,7 +15,7 @@ export interface Row {
 /** Builds a bbolt file. Buckets and rows may be passed in any order. */
 export function buildDatabaseFile(buckets: readonly { name: string; rows: readonly Row[] }[]): Buffer {
   const byName = [...buckets].sort((a, b) => (a.name < b.name ? -1 : 1));
-  const write = (emit?: PageSink): Layout => {
+  const write = (emit?: PageSink): PageLayout => {
     const writer = new BboltWriter(emit);
     for (const { name, rows } of byName) {
       writer.begin(name);

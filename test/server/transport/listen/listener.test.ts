@@ -8,8 +8,8 @@ import { Setting } from '../../../../lib/grpc/http2/frames.ts';
 import type { Http2Stream } from '../../../../lib/grpc/http2/stream.ts';
 import {
   createListener,
-  type Listener,
-  type ListenerOptions,
+  type Http2Listener,
+  type Http2ListenerOptions,
 } from '../../../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { CERTIFICATE, PRIVATE_KEY } from '../../../lib/grpc/http2/certificate.ts';
@@ -37,7 +37,7 @@ afterEach(async () => {
   await Promise.all(listeners.splice(0).map((one) => one.close()));
 });
 
-async function listen(options: Partial<ListenerOptions> = {}): Promise<{ listener: Listener; port: number }> {
+async function listen(options: Partial<Http2ListenerOptions> = {}): Promise<{ listener: Http2Listener; port: number }> {
   const listener = createListener({
     http2: { onStream: respondOk },
     onHttp1: (socket) => httpServer.emit('connection', socket),

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { openTlsFiles, type TlsFiles } from '../../../../server/transport/tls/files.ts';
+import { openTlsFiles, type WatchedTlsFiles } from '../../../../server/transport/tls/files.ts';
 import { closeAll, pollUntil as settled, startMember } from '../../member/peer/harness.ts';
 import { hasOpenssl, type LeafCertificate, TestCa, TlsDirectory } from './certificate-authority.ts';
 import { createRecordingLog, waitUntil } from './server.ts';
@@ -10,7 +10,7 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
   let ourCa: TestCa;
   let otherCa: TestCa;
   const directories: TlsDirectory[] = [];
-  const openFiles: TlsFiles[] = [];
+  const openFiles: WatchedTlsFiles[] = [];
   beforeAll(() => {
     ourCa = new TestCa('ours');
     otherCa = new TestCa('theirs');

@@ -1,6 +1,6 @@
 /** Carries the issuers' requests to the CA, and injects the CA's faults. */
 import type { Signer } from '../../../../lib/acme/signer.ts';
-import type { HttpResponse, Transport } from '../../../../lib/acme/transport.ts';
+import type { AcmeTransport, HttpResponse } from '../../../../lib/acme/transport.ts';
 import { currentProcess } from '../../outages/platform/scheduler.ts';
 import { type Authority, type Message, problem, reply } from './authority.ts';
 import { readSerial } from './certificates.ts';
@@ -32,7 +32,7 @@ export class Gateway {
     this.#context = context;
   }
 
-  connect(authority: Authority, term: Term): Transport {
+  connect(authority: Authority, term: Term): AcmeTransport {
     const context = this.#context;
     const caller = currentProcess();
     return ({ url, body = '{}' }) =>

@@ -1,5 +1,5 @@
 /** A renderer with the real replica, issuer, driver and ACME client. Its state directory and its clock outlive a kill. */
-import { Replica } from '../../../../confd/routes/certificates/replica.ts';
+import { CertificateReplica } from '../../../../confd/routes/certificates/replica.ts';
 import { LETS_ENCRYPT_LIMITS } from '../../../../confd/routes/certificates/settings.ts';
 import { IssuerDriver } from '../../../../confd/routes/issuer/driver.ts';
 import { Issuer } from '../../../../confd/routes/issuer/issuer.ts';
@@ -33,7 +33,7 @@ export interface Surroundings {
 
 interface Run {
   readonly process: Process;
-  readonly replica: Replica;
+  readonly replica: CertificateReplica;
   readonly link: StoreLink;
   readonly scanner: ScheduledTask;
   readonly startMs: number;
@@ -88,7 +88,7 @@ export class Renderer {
     this.#process = process;
     process.schedule(0, () => {
       context.note(this.node, 'starts');
-      const replica = new Replica([...this.#saved.values()], (path, record) => this.#save(path, record));
+      const replica = new CertificateReplica([...this.#saved.values()], (path, record) => this.#save(path, record));
       const scanner = new ScheduledTask(() => this.#scan());
       const link = new StoreLink(context, store, replica, this.faults, ({ isList }) => {
         if (isList) this.#world.review();

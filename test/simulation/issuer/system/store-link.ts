@@ -1,5 +1,9 @@
 /** Connects one run of a renderer's replica to the store, in the way of `CertificateGroup`. */
-import type { Change, Replica, StoredRecord } from '../../../../confd/routes/certificates/replica.ts';
+import type {
+  CertificateReplica,
+  ConditionalWrite,
+  StoredRecord,
+} from '../../../../confd/routes/certificates/replica.ts';
 import { Notifier } from '../../../../lib/async/notifier.ts';
 import { ScheduledTask } from '../../../../lib/async/scheduled-task.ts';
 import type { RecordPath } from '../../../../model/certificates/record-keys.ts';
@@ -27,7 +31,7 @@ export class StoreLink {
   listedMs = Number.POSITIVE_INFINITY;
   readonly #context: Context;
   readonly #store: Store;
-  readonly #replica: Replica;
+  readonly #replica: CertificateReplica;
   readonly #faults: LinkFaults;
   readonly #onUpdate: (update: Update) => void;
   readonly #process = currentProcess();
@@ -38,7 +42,7 @@ export class StoreLink {
   constructor(
     context: Context,
     store: Store,
-    replica: Replica,
+    replica: CertificateReplica,
     faults: LinkFaults,
     onUpdate: (update: Update) => void,
   ) {
@@ -55,7 +59,7 @@ export class StoreLink {
     watcher(store.list());
   }
 
-  async commit(changes: readonly Change[]): Promise<boolean> {
+  async commit(changes: readonly ConditionalWrite[]): Promise<boolean> {
     const isCommitted = await this.#send(changes);
     if (isCommitted === undefined) return false;
     if (isCommitted) for (const change of changes) this.#replica.noteCommitted(change);
@@ -69,7 +73,7 @@ export class StoreLink {
   }
 
   /** Resolves with undefined if the outcome is unknown. */
-  #send(changes: readonly Change[]): Promise<boolean | undefined> {
+  #send(changes: readonly ConditionalWrite[]): Promise<boolean | undefined> {
     const context = this.#context;
     const isLost = (): boolean => now() < this.#faults.cut || (now() < this.#faults.lossy && context.chance(0.3));
     context.report('commitRequested');
@@ -108,7 +112,7 @@ export class StoreLink {
     }
   }
 
-  #isOvertaken({ path, modRevision }: Change): boolean {
+  #isOvertaken({ path, modRevision }: ConditionalWrite): boolean {
     return this.#replica.getRevision(path) !== modRevision;
   }
 }

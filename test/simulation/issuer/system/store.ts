@@ -1,5 +1,5 @@
 /** A store with compare-and-swap and watches, which can be taken back to any earlier state. */
-import type { Change, StoredRecord } from '../../../../confd/routes/certificates/replica.ts';
+import type { ConditionalWrite, StoredRecord } from '../../../../confd/routes/certificates/replica.ts';
 import type { RecordPath } from '../../../../model/certificates/record-keys.ts';
 import type { GroupRecord } from '../../../../model/certificates/records.ts';
 import type { Context } from './context.ts';
@@ -39,7 +39,7 @@ export class Store {
     return { isList: true, records: new Map(this.#records) };
   }
 
-  commit(changes: readonly Change[]): boolean {
+  commit(changes: readonly ConditionalWrite[]): boolean {
     if (changes.some(({ path, modRevision }) => modRevision !== (this.#records.get(path)?.modRevision ?? 0)))
       return false;
     for (const record of this.write(changes)) {
@@ -50,7 +50,7 @@ export class Store {
   }
 
   /** Writes unconditionally, and returns the new records. */
-  write(changes: readonly Omit<Change, 'modRevision'>[]): GroupRecord[] {
+  write(changes: readonly Omit<ConditionalWrite, 'modRevision'>[]): GroupRecord[] {
     const modRevision = this.revision + 1;
     const records = new Map(
       changes.map(({ path, content }) => {

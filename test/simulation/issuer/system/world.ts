@@ -7,7 +7,7 @@ import { Routes } from './routes.ts';
 import { Store } from './store.ts';
 import { now, SECOND_MS } from './time.ts';
 
-/** As in `Candidate`. */
+/** As in `IssuerCandidate`. */
 const LEASE_MS = 10 * SECOND_MS;
 const SETTLE_MS = 10 * SECOND_MS;
 

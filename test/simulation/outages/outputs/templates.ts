@@ -4,7 +4,7 @@
  */
 import { KeyTree } from '../../../../confd/keys/key-tree.ts';
 import { Mirror } from '../../../../confd/keys/mirror.ts';
-import { Reader as KeyReader } from '../../../../confd/keys/reader.ts';
+import { TrackingReader } from '../../../../confd/keys/reader.ts';
 import { ServiceCatalog } from '../../../../confd/services/service-catalog.ts';
 import { ServiceReader } from '../../../../confd/services/service-reader.ts';
 import { compileTemplate } from '../../../../confd/templates/template-engine.ts';
@@ -50,7 +50,7 @@ export const KEY_RENDERER: Program = {
           reportResult(
             GETS_OUTPUT,
             query,
-            parsePorts(template.render(new KeyReader(tree, '', [scope]), { names: NAMES, now: new Date() })),
+            parsePorts(template.render(new TrackingReader(tree, '', [scope]), { names: NAMES, now: new Date() })),
           );
         });
       }
@@ -83,7 +83,7 @@ export const SERVICE_RENDERER: Program = {
     const render = coalesce(() => {
       let isIncomplete = false;
       for (const { query, template } of SERVICE_RESOURCES) {
-        const keys = new KeyReader(new KeyTree(), '', []);
+        const keys = new TrackingReader(new KeyTree(), '', []);
         const services = new ServiceReader(catalog, keys, true);
         try {
           const file = template.render(keys, { names: NAMES, now: new Date(), services });

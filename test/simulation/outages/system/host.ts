@@ -5,7 +5,7 @@ import type { Logger } from '../../../../lib/log/log.ts';
 import { type StopPolicy, startAgent } from '../../../../registrator/agent/agent.ts';
 import { OverrideWatch } from '../../../../registrator/agent/overrides.ts';
 import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import type { Sink } from '../../../../registrator/service/sink.ts';
 import type { Source } from '../../../../registrator/sources/source.ts';
 import { EtcdRegistry } from '../../../../registrator/write/registries/etcd-registry.ts';
@@ -130,7 +130,7 @@ export class Host implements Registrar {
   }
 }
 
-function toCheckedService(instance: Instance): Service {
+function toCheckedService(instance: Instance): AgentService {
   const probe = {
     text: 'simulated',
     async run() {

@@ -1,5 +1,5 @@
 /** A simulated application process and the faults applied to it. */
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import { listen } from '../platform/network.ts';
 
 export interface Traits {
@@ -53,7 +53,7 @@ export class Instance {
     this.isRunning = false;
   }
 
-  toService(): Service {
+  toService(): AgentService {
     const { name, id, ip, port } = this;
     const { tag, zone, weight, holdMs } = this.traits;
     const attrs = {

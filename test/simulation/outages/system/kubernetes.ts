@@ -8,7 +8,7 @@ import { AGENT_DEFAULTS } from '../../../../registrator/agent/agent-options.ts';
 import { OverrideWatch } from '../../../../registrator/agent/overrides.ts';
 import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
 import { Replica } from '../../../../registrator/replication/replica.ts';
-import type { Service } from '../../../../registrator/service/service.ts';
+import type { AgentService } from '../../../../registrator/service/service.ts';
 import type { Sink } from '../../../../registrator/service/sink.ts';
 import { InstanceDigest } from '../../../../registrator/sources/kubernetes/digest.ts';
 import { ApiFreshness } from '../../../../registrator/sources/kubernetes/freshness.ts';
@@ -174,7 +174,7 @@ class PodSource implements Source {
     if (!canReach(currentProcess().host, API_SERVER_HOST)) return;
     const services = this.#pods
       .filter(({ isDeregistered }) => !isDeregistered)
-      .map((pod): Service => ({ ...pod.toService(), state: pod.isRunning && pod.isHealthy ? 'up' : 'failing' }));
+      .map((pod): AgentService => ({ ...pod.toService(), state: pod.isRunning && pod.isHealthy ? 'up' : 'failing' }));
     if (JSON.stringify(services) !== this.#reportedJson) {
       this.#reportedJson = JSON.stringify(services);
       this.#digest.set('pods', services);
