@@ -1,7 +1,7 @@
 import { render } from 'preact';
 import { DEMO_MEMBER_NAME } from '../model/demo.ts';
 import { App } from './app.tsx';
-import { deferRendersWhilePressed } from './hold-renders.ts';
+import { deferRendersWhilePressed } from './defer-renders.ts';
 import { displayName } from './store/display-name.ts';
 import { loadSession, session } from './store/session.ts';
 import { trackUser } from './store/user.ts';

@@ -5,9 +5,9 @@ import { monotonicMs } from '../../lib/host/boot.ts';
 import { formatNumber } from '../report/tables.ts';
 import { Histogram } from '../support/histogram.ts';
 import { hashPassword, LOCAL_ENDPOINTS, withPartition } from './cluster.ts';
+import { withCpuLimit } from './cpu-limit.ts';
 import { TTL_SECONDS } from './plan.ts';
 import type { PhaseMetrics, Testbed } from './testbed.ts';
-import { withCpuLimit } from './throttle.ts';
 
 export interface PhaseOutcome extends PhaseMetrics {
   readonly remark?: string;

@@ -58,7 +58,7 @@ import type { Credentials } from '../transport/login.ts';
 import type { TlsOptions } from '../transport/tls.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
 import { Watch } from '../watch/watch.ts';
-import { WatchMultiplexer } from '../watch/watch-hub.ts';
+import { WatchMultiplexer } from '../watch/watch-multiplexer.ts';
 import { formatDefaultAuthor } from './author-name.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 

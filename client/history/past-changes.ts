@@ -9,7 +9,7 @@ import { isInternalRecord } from '../../model/records/system-keys.ts';
 import type { CallTarget } from '../kv/api.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { isHistoryUnsupported, toAuthor } from './authors.ts';
-import type { HistoryPage, HistoryRecord } from './past-change.ts';
+import type { HistoryPage, HistoryRecord } from './history-record.ts';
 import { replayChanges } from './watched-changes.ts';
 
 export interface PastChangesOptions {

@@ -5,7 +5,7 @@ import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire
 import type { CallTarget, WatchItem } from '../kv/api.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { UNKNOWN_AUTHOR } from '../options/authorship.ts';
-import type { HistoryPage, HistoryRecord } from './past-change.ts';
+import type { HistoryPage, HistoryRecord } from './history-record.ts';
 
 /** Interval between watch progress requests. */
 const PROGRESS_MS = 50;

@@ -1,6 +1,6 @@
 /**
  * The consumer's view of a watch: an iterator that yields each complete revision exactly once, even across reconnects.
- * Holds the watch's position and a bounded queue. watch-hub.ts manages the stream.
+ * Holds the watch's position and a bounded queue. watch-multiplexer.ts manages the stream.
  */
 import { errorFromText, GrpcStatus, isPermanent, otherError, type RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';

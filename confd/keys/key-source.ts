@@ -7,9 +7,9 @@ import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import type { Logger } from '../../lib/log/log.ts';
+import type { CanaryOverlay } from './canary-overlay.ts';
 import type { DeletedPrefixes } from './deleted-prefixes.ts';
 import type { KeyTree, TreeChange } from './key-tree.ts';
-import type { CanaryOverlay } from './releases.ts';
 
 /** Called synchronously after the tree changes, with all keys that changed together. */
 export type ChangeListener = (changes: readonly TreeChange[], revision: number) => void;

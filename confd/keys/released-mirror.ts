@@ -3,10 +3,10 @@ import type { EtcdClient } from '../../client/kv/api.ts';
 import { waitForAbort, withChildSignal } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import type { CanaryCandidate } from '../../model/releases/canary.ts';
+import { CanaryOverlay } from './canary-overlay.ts';
 import type { KeySource, KeySourceFactory } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
-import { CanaryOverlay } from './releases.ts';
 
 /** Canaries select this renderer by its node name or its labels. */
 export const openReleasedKeys =

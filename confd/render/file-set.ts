@@ -14,9 +14,9 @@ import { CheckError } from '../targets/file-check.ts';
 import { GuardError } from '../targets/guards.ts';
 import type { StagedFile } from '../targets/target-file.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
+import type { ConcurrencyLimiter } from './concurrency-limiter.ts';
 import { type Files, identifyFiles, type Output } from './output.ts';
 import { listAlternatives, type RenderUnit } from './render-unit.ts';
-import type { ConcurrencyLimiter } from './slots.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 export interface FileSetSettings extends UnitSettings {

@@ -4,8 +4,8 @@ import type { Rejection, ReleaseReport } from '../../model/release-report.ts';
 import { buildOutcome, isSameApplication, REDACTED_REASON } from '../../model/releases/assignment.ts';
 import { describeDeletion } from '../../model/releases/deletion.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import type { CanaryOverlay, RendererAssignment } from '../keys/canary-overlay.ts';
 import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
-import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 
 /** `pending`: a change is in progress. `failed`: the files do not match the current keys. */
 export type RenderProgress = 'pending' | 'failed' | 'done';

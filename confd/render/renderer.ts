@@ -22,11 +22,11 @@ import { StagedFileCleaner } from '../targets/stale-stages.ts';
 import type { CountedProxy } from '../traffic/traffic-monitor.ts';
 import { ActiveResources, type GroupedResource } from './active-resources.ts';
 import { AppliedServices } from './applied-services.ts';
+import { ConcurrencyLimiter } from './concurrency-limiter.ts';
 import { KeyDiscovery } from './key-discovery.ts';
 import { DEFAULT_TIMING, type GroupSettings } from './reload-group.ts';
 import type { RendererOptions } from './renderer-options.ts';
 import { ResourceDefinitions } from './resource-definitions.ts';
-import { ConcurrencyLimiter } from './slots.ts';
 import { TemplateReporter } from './template-reporter.ts';
 import type { UnitStatus } from './unit-types.ts';
 

@@ -1,8 +1,8 @@
 /** Reports the outcome of each template: publishes its status, and rejects a canary that it cannot use. */
 
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import type { CanaryOverlay } from '../keys/canary-overlay.ts';
 import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
-import type { CanaryOverlay } from '../keys/releases.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
 import { resolveResourceDir } from '../resources/conf-directory.ts';
 import type { ActiveResources, GroupedResource } from './active-resources.ts';

@@ -1,6 +1,6 @@
 /** The Handlebars environment, whose helpers check their argument counts and charge their work to the render budget. */
 import Handlebars from 'handlebars';
-import { TextCollector } from '../../lib/go-template/output.ts';
+import { TextCollector } from '../../lib/go-template/text-collector.ts';
 import { printf } from './format-helpers.ts';
 import { getRenderBudget } from './render-budget.ts';
 import { renderHelpers, requireActiveRender, storeHelpers } from './render-helpers.ts';

@@ -3,8 +3,8 @@
  * open reader needs. The search itself is in core/mvcc/children.ts.
  */
 import { RosterError } from '../errors.ts';
-import { PinnedStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { Child } from '../mvcc/kv-store.ts';
+import { PinnedStore, type StoreSource } from '../mvcc/pinned-store.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
 
 /** Maximum number of keys examined per step. This takes well under a millisecond, including one seek per group. */

@@ -3,8 +3,8 @@
  * that an open reader needs. Does not sort or filter.
  */
 import { RosterError } from '../errors.ts';
-import { PinnedStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { EncodedSlice, KvStore, SliceLimits } from '../mvcc/kv-store.ts';
+import { PinnedStore, type StoreSource } from '../mvcc/pinned-store.ts';
 import { type ByteString, toExclusiveEnd } from '../util/bytes.ts';
 import type { KeyValue, RangeRequest } from '../wire/messages.ts';
 

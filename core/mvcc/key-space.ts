@@ -5,9 +5,9 @@
 import { assert } from '../util/assert.ts';
 import { BTree } from '../util/btree.ts';
 import type { ByteString } from '../util/bytes.ts';
+import { KeyCountLog } from './key-count-log.ts';
 import { type Generation, KeyIndex } from './key-index.ts';
 import { KeyLookup } from './key-lookup.ts';
-import { KeyCountLog } from './liveness.ts';
 import type { Revision } from './revision.ts';
 
 /** Up to this many changes are scanned directly, without weighing the cost against the size of the range. */

@@ -4,8 +4,8 @@
  * on their descendants. Compaction never removes data that an open reader needs.
  */
 import type { RosterError } from '../errors.ts';
-import { PinnedStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { KvStore } from '../mvcc/kv-store.ts';
+import { PinnedStore, type StoreSource } from '../mvcc/pinned-store.ts';
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type { KeyValue } from '../wire/messages.ts';

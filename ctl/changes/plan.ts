@@ -8,7 +8,7 @@ import { ProgressBar } from '../output/progress-bar.ts';
 import { formatChangeLines, formatDisplayKey } from './change-format.ts';
 import { ChangeWriter, type WriteSteps } from './change-writer.ts';
 import type { DiffBatch, KeyEdit } from './changes.ts';
-import { warnIfDenied } from './preview.ts';
+import { warnIfDenied } from './warn-if-denied.ts';
 
 interface Plan {
   /** Must return the same steps on each call. */

@@ -7,9 +7,9 @@ import { computePosition, excerpt, GoCallError, GoTemplateError } from './errors
 import { Evaluator } from './evaluator.ts';
 import type { ExecutionContext, GoFunction } from './function.ts';
 import { formatNode, type Statement } from './nodes.ts';
-import { TextCollector } from './output.ts';
 import type { ParsedTemplates } from './parser.ts';
 import { print } from './printf.ts';
+import { TextCollector } from './text-collector.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, getTypeName, isTrue } from './values.ts';
 
 /** Maximum depth of nested template calls. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { parseSettings } from '../../console/components/document.ts';
 import type { ValueFormat } from '../../console/components/format.ts';
+import { parseSettings } from '../../console/components/parse-settings.ts';
 
 const read = (text: string, format: ValueFormat) => {
   const found = parseSettings(text, format);

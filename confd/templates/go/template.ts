@@ -1,6 +1,6 @@
 /**
  * Go's text/template with the confd and consul-template functions. A template is parsed once and rendered many times.
- * Rendering is synchronous, reads keys only through its context, and aborts if it exceeds its budget (see budget.ts).
+ * Rendering is synchronous, reads keys only through its context, and aborts if it exceeds its budget (see `Budget`).
  */
 import { basename } from 'node:path';
 import type { ByteString } from '../../../core/util/bytes.ts';

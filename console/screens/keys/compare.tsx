@@ -14,8 +14,8 @@ import { readKeyAtTime } from '../../store/point-in-time.ts';
 import { findSiblings, type Sibling } from '../../store/siblings.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
-import { buildSettingTable, type SettingTable } from './compare-model.ts';
 import type { KeyVersion, OpenKey } from './open-key.ts';
+import { buildSettingTable, type SettingTable } from './setting-table.ts';
 import { TimeField } from './time-field.tsx';
 
 /** A value to compare against. */

@@ -7,11 +7,11 @@ import { route } from '../../routing/route.ts';
 import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { History } from './history.tsx';
+import { KeyConsumers } from './key-consumers.tsx';
 import { KeyMenu } from './key-menu.tsx';
 import { LatestChange } from './latest-change.tsx';
 import { OldVersion } from './old-version.tsx';
 import { OpenKey } from './open-key.ts';
-import { KeyConsumers } from './read-by.tsx';
 import { buildKeyUrl, viewedRevision } from './tree-model.ts';
 import { Value } from './value.tsx';
 

@@ -13,10 +13,10 @@ import { fromText } from '../../store/bytes.ts';
 import { formatList, formatNumber, formatTime, t } from '../../text/text.ts';
 import { summarizeCheck } from './check-summary.ts';
 import { InstanceFinding } from './findings.tsx';
+import { buildTimeline, type HealthTimeline } from './health-timeline.ts';
 import { getInstanceVersion } from './outliers.ts';
 import { getInstanceLabel, type OverrideRequest } from './override-dialog.tsx';
 import type { ServiceHistory } from './service-history.ts';
-import { buildTimeline, type HealthTimeline } from './spans.ts';
 import { StateBadge } from './state-badge.tsx';
 
 /** Time window covered by the timelines. */

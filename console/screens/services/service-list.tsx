@@ -11,8 +11,8 @@ import { buildHref, route } from '../../routing/route.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
-import { type ServiceMatch, searchServices } from './find.ts';
 import { classifiedServices, describeOutlier, isHealthy, listCommonTraits, type Outlier } from './outliers.ts';
+import { type ServiceMatch, searchServices } from './search.ts';
 import { ViewSwitch } from './view-switch.tsx';
 
 const searchQuery = signal('');

@@ -7,7 +7,7 @@ import { type PlanDisplayFlags, pluralize, showPlan } from '../../changes/plan.t
 import type { Context } from '../../context/context.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { type PublishOutcome, showOutcome } from '../releases/outcome.ts';
-import type { ApplyPlan } from './decide.ts';
+import type { ApplyPlan } from './apply-plan.ts';
 
 export class ApplyOutput {
   readonly #context: Context;

@@ -18,7 +18,7 @@ import {
 import { readIfPermitted, type StoreEntry } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { EXIT_HAS_CHANGES, pluralize } from '../../changes/plan.ts';
-import { warnIfDenied } from '../../changes/preview.ts';
+import { warnIfDenied } from '../../changes/warn-if-denied.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';

@@ -4,7 +4,7 @@
 
 import type { Command } from 'commander';
 import { isHistoryUnsupported } from '../../../client/history/authors.ts';
-import type { HistoryRecord } from '../../../client/history/past-change.ts';
+import type { HistoryRecord } from '../../../client/history/history-record.ts';
 import { listPastChanges } from '../../../client/history/past-changes.ts';
 import { prefixRange, type RequestRange } from '../../../client/kv/key.ts';
 import { toBase64 } from '../../../core/util/bytes.ts';

@@ -1,6 +1,6 @@
 /** Fetches the values written by past changes, reading each at its own revision with bounded concurrency. */
 
-import type { HistoryRecord } from '../../../client/history/past-change.ts';
+import type { HistoryRecord } from '../../../client/history/history-record.ts';
 import type { KeyValue } from '../../../client/index.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { CommandError, type Context } from '../../context/context.ts';

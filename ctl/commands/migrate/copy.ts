@@ -5,7 +5,7 @@
 import { ChangeWriter } from '../../changes/change-writer.ts';
 import { computeChanges, type DesiredEntry } from '../../changes/changes.ts';
 import { formatCount, type Migration, ProgressReporter } from './migration.ts';
-import { buildReasons } from './origins.ts';
+import { buildReasons } from './reasons.ts';
 import { readSidePairs, readSideStatus, rewriteKey } from './side.ts';
 
 /**

@@ -17,7 +17,7 @@ import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
 import { Batcher, type BatchItem, OP_OVERHEAD_BYTES } from '../../changes/batches.ts';
 import { CommandError } from '../../context/context.ts';
 import { formatCount, type Migration } from './migration.ts';
-import { buildReasons } from './origins.ts';
+import { buildReasons } from './reasons.ts';
 import { rewriteKey } from './side.ts';
 
 /** Above this backlog, pending revisions with the same reason are merged. */

@@ -42,7 +42,7 @@ import { isCanaryTrack } from '../../../model/rollouts/change.ts';
 import { readPause } from '../../../model/rollouts/operations.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
-import { warnIfDenied } from '../../changes/preview.ts';
+import { warnIfDenied } from '../../changes/warn-if-denied.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { promptLine } from '../../input/prompt.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';

@@ -12,8 +12,8 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { warnOlderMembers } from '../rollouts/format.ts';
 import { createTimeoutOption } from '../services/wait-until.ts';
+import { ChangeGuard } from './change-guard.ts';
 import { openReader } from './releases.ts';
-import { ChangeGuard } from './superseded.ts';
 import { readUnreported, warnHeld, warnLost } from './unreachable.ts';
 import {
   describeShortages,

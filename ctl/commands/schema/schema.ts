@@ -20,7 +20,7 @@ import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
 import { listEntries } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { EXIT_HAS_CHANGES, pluralize } from '../../changes/plan.ts';
-import { warnIfDenied } from '../../changes/preview.ts';
+import { warnIfDenied } from '../../changes/warn-if-denied.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { unsupportedFormatError } from '../../output/print.ts';

@@ -3,9 +3,9 @@ import type { Command } from 'commander';
 import { readUserAndPassword } from '../../connection/credentials.ts';
 import { type Context, PlainError } from '../../context/context.ts';
 import { promptSecret } from '../../input/prompt.ts';
+import { extractErrorMessage, parseJsonResponse, type V2HttpRequest } from './client.ts';
 import { getStore } from './current-store.ts';
 import { V2ExitCode } from './exit.ts';
-import { extractErrorMessage, parseJsonResponse, type V2HttpRequest } from './store.ts';
 
 interface Role {
   role: string;

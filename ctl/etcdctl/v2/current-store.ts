@@ -1,7 +1,7 @@
 /** The v2 client for the running command. Kept out of the context, which all other commands share. */
 import { assert } from '../../../core/util/assert.ts';
 import type { Context } from '../../context/context.ts';
-import type { V2Client } from './store.ts';
+import type { V2Client } from './client.ts';
 
 const stores = new WeakMap<Context, V2Client>();
 

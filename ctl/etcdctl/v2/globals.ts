@@ -13,9 +13,9 @@ import { CONTEXT_FLAG_HELP, loadContextTls, selectContext } from '../../connecti
 import { discoverEndpoints } from '../../connection/srv-discovery.ts';
 import type { Context, Io } from '../../context/context.ts';
 import { expectText } from '../../input/raw-input.ts';
+import { V2Client, type V2Settings } from './client.ts';
 import { setStore } from './current-store.ts';
 import { badArgumentsError } from './exit.ts';
-import { V2Client, type V2Settings } from './store.ts';
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:2379,http://127.0.0.1:4001';
 

@@ -3,9 +3,9 @@
 import type { Context } from '../../context/context.ts';
 import { PlainError } from '../../context/context.ts';
 import { toGoJsonString } from '../../output/go-json.ts';
+import { parseJsonResponse, type V2HttpRequest, type V2Response } from './client.ts';
 import { getStore } from './current-store.ts';
 import { V2ExitCode, v2Error } from './exit.ts';
-import { parseJsonResponse, type V2HttpRequest, type V2Response } from './store.ts';
 
 export interface V2JsonNode {
   key?: string;

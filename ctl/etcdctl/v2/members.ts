@@ -4,9 +4,9 @@ import { sleep } from '../../../lib/async/wait.ts';
 import { CommandError, type Context, PlainError } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { checkMovedMember, checkNewMember, formatInitialCluster, formatListenUrls } from '../members.ts';
+import { extractErrorMessage, parseJsonResponse, type V2Member } from './client.ts';
 import { getStore } from './current-store.ts';
 import { V2ExitCode, v2Error } from './exit.ts';
-import { extractErrorMessage, parseJsonResponse, type V2Member } from './store.ts';
 
 const FORCE_OPTION = ['--force', 'proceed even if the members appear unable to reach each other'] as const;
 const HEALTH_INTERVAL_MS = 10_000;

@@ -2,10 +2,11 @@
  * Limits what a peer may do without advancing a request: resets, control frames, and responses that it does not read. A
  * peer that exceeds a limit is broken or hostile, and its connection is closed.
  */
-import { TokenBucket } from './budget.ts';
+
 import { ConnectionError } from './connection-error.ts';
 import { Http2ErrorCode } from './frames.ts';
 import type { Http2Limits } from './limits.ts';
+import { TokenBucket } from './token-bucket.ts';
 
 /** Control frames allowed in return for each frame that advances a request: its two WINDOW_UPDATEs. */
 const CONTROL_FRAME_REFUND = 2;

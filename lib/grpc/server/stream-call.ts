@@ -13,9 +13,9 @@ import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 import type { CloseReason, Http2Stream } from '../http2/stream.ts';
 import { type CallEnvironment, ServerCall } from './call.ts';
 import { missingRequestError, multipleRequestsError } from './cardinality.ts';
-import { getOrCreateTemplate } from './copies.ts';
 import { decodeRequest } from './decode.ts';
-import { PausedRequestBuffer } from './held-bytes.ts';
+import { PausedRequestBuffer } from './paused-request-buffer.ts';
+import { getOrCreateTemplate } from './response-template.ts';
 import { RESPONSE_HEADERS } from './status.ts';
 
 /** Limit on requests handled per stream in one event loop iteration. */

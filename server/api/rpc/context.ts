@@ -15,7 +15,7 @@ import type { Identity } from '../../config/identity.ts';
 import type { SpaceQuota } from '../../member/maintenance/quota.ts';
 import { SchemaValidator } from '../schemas/schemas.ts';
 import { Security } from '../security/security.ts';
-import { parseAttribution } from './author.ts';
+import { parseAttribution } from './attribution.ts';
 import { ReadBudget } from './read-budget.ts';
 
 export interface RpcContext {

@@ -3,7 +3,7 @@
  * them. Checks permissions, opens the reader and paces it. Each method defines its own chunks.
  */
 import { RosterError } from '../../../core/errors.ts';
-import type { PinnedStore } from '../../../core/mvcc/held-store.ts';
+import type { PinnedStore } from '../../../core/mvcc/pinned-store.ts';
 import type { CallContext, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import { checkPermission, type RpcContext } from './context.ts';
 import { PACED_READ_BYTES, reserveForOpenRead } from './read-budget.ts';

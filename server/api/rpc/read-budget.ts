@@ -5,7 +5,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
-import type { PinnedStore } from '../../../core/mvcc/held-store.ts';
+import type { PinnedStore } from '../../../core/mvcc/pinned-store.ts';
 import type { CallContext, UnaryCallback } from '../../../lib/grpc/call/service.ts';
 
 /** Responses larger than this must reserve memory. */

@@ -3,7 +3,7 @@
  * delay compaction by at most COMPACTION_BLOCK_MS_MAX and pin a fully buffered result in memory for at most STALL_MS_MAX.
  */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
-import type { PinnedStore } from '../../../core/mvcc/held-store.ts';
+import type { PinnedStore } from '../../../core/mvcc/pinned-store.ts';
 import type { RpcContext } from './context.ts';
 import { PACED_READ_BYTES, type Reservation } from './read-budget.ts';
 import { SlicePause } from './slice-pause.ts';

@@ -15,7 +15,7 @@ import {
   stream,
 } from '../../../lib/grpc/call/service.ts';
 import { ROSTER_VERSION, STORAGE_VERSION } from '../../config/version.ts';
-import { SnapshotStreamer } from '../../storage/snapshot/sender.ts';
+import { SnapshotStreamer } from '../../storage/snapshot/streamer.ts';
 import type { RpcContext } from './context.ts';
 
 /** Maximum number of concurrent snapshots. Each one prevents reuse of the pages it reads. */

@@ -13,7 +13,7 @@ import { badRequest, HttpError, toErrorResponse } from '../kv/errors.ts';
 import { type KvCall, readConfigCredentials } from '../kv/kv-call.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { parseAddress } from './address.ts';
-import { authorize } from './permission.ts';
+import { authorize } from './authorize.ts';
 import type { Queues, Rendering } from './rendering.ts';
 import { ENVIRONMENT_MEDIA_TYPE } from './response.ts';
 import { ConfigurationSnapshots } from './snapshots.ts';

@@ -7,9 +7,9 @@ import { fromCallback } from '../../storage/disk/from-callback.ts';
 import { MemoryBackend } from '../../storage/memory/memory-backend.ts';
 import { MemoryLog } from '../../storage/memory/memory-log.ts';
 import { MemoryLocation, MemoryStaging } from '../../storage/memory/memory-staging.ts';
-import { writeBootstrap } from './founding.ts';
 import type { StorageOptions } from './open-storage.ts';
 import type { Storage } from './storage.ts';
+import { writeBootstrap } from './write-bootstrap.ts';
 
 /** The log alternates between two files of this size. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;

@@ -27,9 +27,9 @@ import { LogFiles } from '../../storage/disk/log-files.ts';
 import type { Measurements } from '../measurements/measurements.ts';
 import type { Bootstrap } from './bootstrap.ts';
 import { clearForcedMarker, forceNewCluster } from './force-new-cluster.ts';
-import { clearIncompleteBootstrap, writeBootstrap } from './founding.ts';
 import { assertUsable } from './rejoin.ts';
 import type { Storage } from './storage.ts';
+import { clearIncompleteBootstrap, writeBootstrap } from './write-bootstrap.ts';
 
 /** Startup work yields after this long so that signal handlers and timers can run. */
 const SLICE_MS = 10;

@@ -1,5 +1,5 @@
 /**
- * An upstream watch and the client watches that share it. Tracks their positions and fans out events. watch-hub.ts
+ * An upstream watch and the client watches that share it. Tracks their positions and fans out events. watch-coalescer.ts
  * handles communication with the store.
  */
 

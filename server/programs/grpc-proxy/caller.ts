@@ -3,7 +3,7 @@
  * authenticates every caller; the proxy verifies nothing.
  */
 import type { RequestMetadata } from '../../../client/transport/endpoint.ts';
-import { VERIFIES_HISTORY_HEADER } from '../../../client/watch/watch-hub.ts';
+import { VERIFIES_HISTORY_HEADER } from '../../../client/watch/watch-multiplexer.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, AUTHOR_TOKEN_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
 import type { CallContext, UnaryCallback } from '../../../lib/grpc/call/service.ts';

@@ -6,7 +6,7 @@ import { registerProcessMetrics } from '../../api/monitoring/process-metrics.ts'
 import { registerRpcMetrics } from '../../api/monitoring/rpc-metrics.ts';
 import type { LeaseCounts } from './lease.ts';
 import type { ReadCache } from './read-cache.ts';
-import type { WatchCounts } from './watch-hub.ts';
+import type { WatchCounts } from './watch-coalescer.ts';
 
 export interface ProxyMetricsSources {
   readonly cache: ReadCache;

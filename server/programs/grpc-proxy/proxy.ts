@@ -37,7 +37,7 @@ import { ProxyRegistration } from './registration.ts';
 import { RevisionTracker } from './revisions.ts';
 import { invalidatingRpcs, passthroughRpcs } from './rpcs.ts';
 import { createWatchProxyMethods } from './watch.ts';
-import type { WatchCounts } from './watch-hub.ts';
+import type { WatchCounts } from './watch-coalescer.ts';
 
 export interface RunningProxy {
   /** The client URL, with the port that was actually bound. */

@@ -20,7 +20,7 @@ import type { RequestPause } from '../../../lib/grpc/call/request-gate.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
 import type { Broadcast, WatchReceiver } from './broadcast.ts';
 import { identifyCaller, requiresLeader, verifiesHistory } from './caller.ts';
-import { type HubClient, WatchCoalescer, type WatchProxyDeps } from './watch-hub.ts';
+import { type HubClient, WatchCoalescer, type WatchProxyDeps } from './watch-coalescer.ts';
 
 /** Maximum number of watches per client stream; the same limit that a member enforces. */
 export const STREAM_WATCHES_MAX = 100_000;

@@ -24,7 +24,7 @@ import {
   computeMemberHash,
   monitorCorruption,
 } from '../../member/maintenance/corruption-check.ts';
-import { EventLoopScheduler } from '../../member/maintenance/turn-scheduler.ts';
+import { EventLoopScheduler } from '../../member/maintenance/event-loop-scheduler.ts';
 import { describeRole, LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import { DeferredTransport } from '../../member/peer/deferred-transport.ts';
@@ -48,11 +48,11 @@ import {
 import type { Storage } from '../../member/start/storage.ts';
 import type { MemberTls } from '../../transport/tls/member-tls.ts';
 import { createClientApi } from './client-api.ts';
+import { MaintenanceLoop } from './maintenance-loop.ts';
 import { createRaftNode } from './raft-node.ts';
 import { createRpcs } from './rpcs.ts';
 import type { RunningServer, ServeOptions } from './running-server.ts';
 import { Shutdown, type ShutdownReason } from './shutdown.ts';
-import { MaintenanceLoop } from './upkeep.ts';
 
 export interface ServerDeps {
   readonly flags: ServeFlags;

@@ -6,7 +6,7 @@ import { RosterError, WorkQueue } from '../../../client/index.ts';
 import { LISTING_ATTEMPTS_MAX } from '../../../client/kv/pages.ts';
 import { parseEndpoint } from '../../../client/transport/address.ts';
 import { ENDPOINTS_MAX, EndpointSet } from '../../../client/transport/endpoint-set.ts';
-import { WATCHES_MAX } from '../../../client/watch/watch-hub.ts';
+import { WATCHES_MAX } from '../../../client/watch/watch-multiplexer.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { Backoff, sleep } from '../../../lib/async/wait.ts';
 import { startFaultProxy } from '../../support/fault-proxy.ts';

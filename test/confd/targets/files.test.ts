@@ -8,7 +8,7 @@ import { readSettings } from '../../../confd/cli/settings.ts';
 import { formatUsage } from '../../../confd/cli/settings-table.ts';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { TrackingReader } from '../../../confd/keys/reader.ts';
-import { ConcurrencyLimiter } from '../../../confd/render/slots.ts';
+import { ConcurrencyLimiter } from '../../../confd/render/concurrency-limiter.ts';
 import { loadResources } from '../../../confd/resources/conf-directory.ts';
 import { ResourceError } from '../../../confd/resources/template-resource.ts';
 import { unifiedDiff } from '../../../confd/targets/diff.ts';

@@ -1,7 +1,7 @@
 /** The cost of catching up a client after an outage must not depend on how many changes other clients made. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { SCANNED_ROWS_MAX } from '../../../core/mvcc/history.ts';
-import { KeyCountLog } from '../../../core/mvcc/liveness.ts';
+import { KeyCountLog } from '../../../core/mvcc/key-count-log.ts';
 import { put, unwrap } from '../apply/harness.ts';
 import { connect, createHarness, watch } from './fixture.ts';
 

@@ -24,7 +24,7 @@ import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { Member as MemberRow } from '../../../core/wire/messages.ts';
 import type { HardState } from '../../../core/wire/stored.ts';
 import { AddressBook } from '../../../server/member/peer/address-book.ts';
-import { clearIncompleteBootstrap } from '../../../server/member/start/founding.ts';
+import { clearIncompleteBootstrap } from '../../../server/member/start/write-bootstrap.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { MemoryStaging } from '../../../server/storage/memory/memory-staging.ts';
 import { Disks, runToCompletion } from './disks.ts';

@@ -11,7 +11,7 @@ import {
   type RevisionAtResponse,
 } from '../../../../core/wire/history.ts';
 import type { Admission, CallContext } from '../../../../lib/grpc/call/service.ts';
-import { parseAttribution } from '../../../../server/api/rpc/author.ts';
+import { parseAttribution } from '../../../../server/api/rpc/attribution.ts';
 import { deleteRequest, put, putRequest, txnRequest } from '../../../core/apply/harness.ts';
 import { RpcHarness } from './harness.ts';
 

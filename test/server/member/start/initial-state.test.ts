@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../../core/apply/create.ts';
 import { createConfState } from '../../../../core/raft/conf-change.ts';
 import type { Member } from '../../../../core/wire/messages.ts';
-import { clearIncompleteBootstrap, writeBootstrap } from '../../../../server/member/start/founding.ts';
+import { clearIncompleteBootstrap, writeBootstrap } from '../../../../server/member/start/write-bootstrap.ts';
 import { MemoryBackend } from '../../../../server/storage/memory/memory-backend.ts';
 
 const member = (ID: bigint): Member => ({ ID, name: 'm', peerURLs: ['http://a:1'], clientURLs: [], isLearner: false });

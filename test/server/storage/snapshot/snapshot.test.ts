@@ -12,8 +12,8 @@ import { computeClusterId, computeMemberId } from '../../../../server/config/ide
 import type { Storage } from '../../../../server/member/start/storage.ts';
 import { runSnapshotCommand } from '../../../../server/programs/snapshot/snapshot.ts';
 import { type RestoreOptions, restoreSnapshot } from '../../../../server/storage/snapshot/restore.ts';
-import { BLOB_BYTES } from '../../../../server/storage/snapshot/sender.ts';
 import { readSnapshotStatus } from '../../../../server/storage/snapshot/status.ts';
+import { BLOB_BYTES } from '../../../../server/storage/snapshot/streamer.ts';
 import { RpcHarness } from '../../api/rpc/harness.ts';
 import { buildDatabaseFile } from '../bbolt/database.ts';
 import { computeKvHash, openRestored } from './restore-helpers.ts';

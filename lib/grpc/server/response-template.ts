@@ -2,8 +2,8 @@
  * Encodes copies of a response that differ in one field. The shared part is encoded once and cached on the response.
  */
 
+import { MessageTemplate } from '../../../core/wire/message-template.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
-import { MessageTemplate } from '../../../core/wire/stencil.ts';
 import type { FanOutResponse } from '../call/fan-out-response.ts';
 import { PREFIX_BYTES, writePrefix } from '../framing/prefix.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { PausedRequestBuffer } from '../../../lib/grpc/server/held-bytes.ts';
+import { PausedRequestBuffer } from '../../../lib/grpc/server/paused-request-buffer.ts';
 
 describe('PausedRequestBuffer', () => {
   it('returns bytes in order regardless of write and read sizes', () => {

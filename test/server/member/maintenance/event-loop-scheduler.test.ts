@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { EventLoopScheduler } from '../../../../server/member/maintenance/turn-scheduler.ts';
+import { EventLoopScheduler } from '../../../../server/member/maintenance/event-loop-scheduler.ts';
 
 it('runs a task scheduled by a frame right after that frame, and defers other tasks to the event loop', async () => {
   const { schedule, withTurn } = new EventLoopScheduler();

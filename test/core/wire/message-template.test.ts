@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
+import { MessageTemplate } from '../../../core/wire/message-template.ts';
 import { ResponseHeader, WatchResponse } from '../../../core/wire/messages.ts';
 import { int64, message, sub } from '../../../core/wire/schema.ts';
-import { MessageTemplate } from '../../../core/wire/stencil.ts';
 import { arbitraryMessage } from './oracle.ts';
 
 const INT64_MIN = -(2n ** 63n);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { KeyCountLog } from '../../../core/mvcc/liveness.ts';
+import { KeyCountLog } from '../../../core/mvcc/key-count-log.ts';
 
 describe('KeyCountLog', () => {
   it("returns the net change in a range's key count since a revision", () => {

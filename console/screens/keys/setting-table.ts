@@ -1,6 +1,7 @@
 /** Compares a value with other values: setting by setting if all are structured documents, otherwise line by line. */
-import { parseSettings } from '../../components/document.ts';
+
 import type { ValueFormat } from '../../components/format.ts';
+import { parseSettings } from '../../components/parse-settings.ts';
 import { type Bytes, CONTROL_CHARACTERS, toText } from '../../store/bytes.ts';
 
 export interface SettingRow {
