@@ -1,6 +1,6 @@
 /**
  * The high-level application client: a string-based key-value API, plus the features built on top of the store. All
- * operations go through the byte-level client (../client.ts).
+ * operations go through the byte-level client (../etcd/client.ts).
  */
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { ConfigTree } from '../../model/config/tree.ts';

@@ -1,4 +1,4 @@
-/** Starts and stops a gRPC proxy's components in the right order. main.ts handles the process and its signals. */
+/** Starts and stops a gRPC proxy's components in the right order. The caller handles the process and its signals. */
 import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import { getHeapStatistics } from 'node:v8';

@@ -1,6 +1,6 @@
 /**
  * `roster gateway start`: a TCP gateway for applications that support only one address. Starts the gateway from its
- * flags; main.ts handles the process and its signals.
+ * flags; the caller handles the process and its signals.
  */
 import { networkInterfaces } from 'node:os';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
