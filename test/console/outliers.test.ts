@@ -17,7 +17,7 @@ const [
 ] = await Promise.all([
   ...['phrase', 'records', 'summaries', 'services'].map(loadFleet),
   loadStore('overrides'),
-  ...['find', 'outliers'].map(loadScreen),
+  ...['search', 'outliers'].map(loadScreen),
 ]);
 const { listCommonTraits, describeOutlier, classifyServices: sorted } = unlike;
 

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 
 /** Browser modules are imported dynamically because their types are not available to the tests. */
 const loadScreen = (name: string) => import(`../../console/screens/services/${name}.ts`);
-const { buildTimeline } = await loadScreen('spans');
+const { buildTimeline } = await loadScreen('health-timeline');
 
 const [ADDRESS, JSON_KEY] = ['/services/web/a', '/catalog/web/a'];
 const create = (key: string, time: number) => ({ key, type: 'put', created: true, time });
