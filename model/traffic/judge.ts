@@ -17,6 +17,12 @@ export interface Evidence {
   readonly others: Tally;
 }
 
+/** `own` starts when the instance last started. `others` covers the same ticks. */
+export interface ComparedSeries {
+  readonly own: TallySeries;
+  readonly others: TallySeries;
+}
+
 type Criteria = Record<'isHigh' | 'isCertain', (evidence: Evidence) => boolean>;
 
 export const NO_REQUESTS: Tally = { requests: 0, failures: 0 };
@@ -33,6 +39,8 @@ const LONG_WINDOW_TICKS = 25;
 export const FAILURES_MIN = 5;
 /** The threshold of the G-test. Equal instances exceed it in about one of three million tests. */
 const SIGNIFICANCE = 25;
+/** Enough for a difference that another test has already established. */
+const SUPPORTING_SIGNIFICANCE = 12;
 /** With enough traffic, any difference is significant. An instance must also fail twice as often, plus this share. */
 const EXCESS_MIN = 0.02;
 /** A finding ends once this many fewer failures have occurred than a quarter of its excess rate would have caused. */
@@ -49,15 +57,33 @@ export const measureRate = ({ requests, failures }: Tally): number => (requests 
 export const isClearlyHigher = (rate: number, reference: number): boolean =>
   rate >= Math.min(2 * reference, (1 + reference) / 2) + EXCESS_MIN;
 
-/** `own` starts when the instance last started. `others` covers the same ticks. */
-export const judgeInstance = (own: TallySeries, others: TallySeries): Evidence | undefined =>
-  findEvidence(own, others, {
-    isHigh: (evidence) => isClearlyHigher(measureRate(evidence.own), measureRate(evidence.others)),
-    isCertain: (evidence) => measureSignificance(evidence) >= SIGNIFICANCE,
-  });
+const INSTANCE_CRITERIA: Criteria = {
+  isHigh: ({ own, others }) => isClearlyHigher(measureRate(own), measureRate(others)),
+  isCertain: (evidence) => measureSignificance(evidence) >= SIGNIFICANCE,
+};
 
-export const judgeRoute = (responses: TallySeries): Evidence | undefined =>
-  findEvidence(responses, [], { isHigh: ({ own }) => measureRate(own) > 0.5, isCertain: () => true });
+const ROUTE_CRITERIA: Criteria = { isHigh: ({ own }) => measureRate(own) > 0.5, isCertain: () => true };
+
+/**
+ * A restarted instance's timeouts are still to come, so those of the others can hide its errors. `withoutTimeouts` reveals them.
+ * The instance must then be worse overall too, because a release may fail fast where the previous one hung.
+ */
+export function judgeInstance(all: ComparedSeries, withoutTimeouts: ComparedSeries | undefined): Evidence | undefined {
+  const [first] = findWindows(all, INSTANCE_CRITERIA);
+  if (first !== undefined) return sumWindow(all, first);
+  for (const start of withoutTimeouts ? findWindows(withoutTimeouts, INSTANCE_CRITERIA) : []) {
+    const evidence = sumWindow(all, start);
+    const isWorse = measureRate(evidence.own) >= measureRate(evidence.others) + EXCESS_MIN;
+    if (isWorse && measureSignificance(evidence) >= SUPPORTING_SIGNIFICANCE) return evidence;
+  }
+  return undefined;
+}
+
+export function judgeRoute(responses: TallySeries): Evidence | undefined {
+  const series = { own: responses, others: [] };
+  const [start] = findWindows(series, ROUTE_CRITERIA);
+  return start === undefined ? undefined : sumWindow(series, start);
+}
 
 /**
  * Ending a finding takes its own evidence, so that a steady failure rate near the threshold writes nothing. `series` must not
@@ -74,23 +100,27 @@ export function hasRecovered(series: TallySeries, { own, others }: Evidence): bo
 }
 
 /**
- * In some window, the failure rate must be high for certain with and without the worst spike, and stay high without the worst of
- * the remaining ticks, which may be a second one. Returns the counts of the whole window.
+ * Yields the start of each window, shortest first, in which the failure rate is high for certain with and without the worst spike,
+ * and stays high without the worst of the remaining ticks, which may be a second one.
  */
-function findEvidence(own: TallySeries, others: TallySeries, criteria: Criteria): Evidence | undefined {
-  if (own.length < PERSISTENT_TICKS) return undefined;
+function* findWindows(series: ComparedSeries, criteria: Criteria): Generator<number> {
+  const { own, others } = series;
+  if (own.length < PERSISTENT_TICKS) return;
   for (const length of WINDOWS) {
     const start = Math.max(0, own.length - length);
     // This runs for most instances in every tick, so the cheap conditions come first.
-    const whole = { own: sumTallies(own, start), others: sumTallies(others, start) };
-    if (isConvincing(whole, criteria)) {
+    if (isConvincing(sumWindow(series, start), criteria)) {
       const window = own.slice(start).map((tally, at) => ({ own: tally, others: others[start + at] ?? NO_REQUESTS }));
-      if (isLasting(window, criteria)) return whole;
+      if (isLasting(window, criteria)) yield start;
     }
-    if (start === 0) break;
+    if (start === 0) return;
   }
-  return undefined;
 }
+
+const sumWindow = ({ own, others }: ComparedSeries, start: number): Evidence => ({
+  own: sumTallies(own, start),
+  others: sumTallies(others, start),
+});
 
 const isConvincing = (evidence: Evidence, { isHigh, isCertain }: Criteria): boolean =>
   evidence.own.failures >= FAILURES_MIN && isHigh(evidence) && isCertain(evidence);

@@ -1,6 +1,7 @@
 /** Keeps the recent counts of one route on one load balancer, and the findings that follow from them. It has no clock. */
 import {
   addTallies,
+  type ComparedSeries,
   type Evidence,
   FAILURES_MIN,
   HISTORY_TICKS,
@@ -40,6 +41,9 @@ export interface ObservedInstance extends Attempts {
 
 type Observation = Omit<Finding, 'node' | 'route'>;
 
+/** Which failures a series counts. Dropped responses go with the timeouts, because the proxies count both as one kind. */
+type Scope = 'all' | 'withoutTimeouts';
+
 /** Keeps only the ticks with requests, because most routes of a large fleet are idle. */
 class Subject {
   observation: Observation | undefined;
@@ -60,6 +64,10 @@ class Subject {
 
   get isSuspect(): boolean {
     return this.#failures >= FAILURES_MIN;
+  }
+
+  get hasTimeouts(): boolean {
+    return this.#samples.some(({ kinds }) => kinds.response > 0);
   }
 
   get cause(): FailureKind {
@@ -83,10 +91,13 @@ class Subject {
   }
 
   /** Ends with `tick`. The ticks from `endTick` on are left empty. */
-  toSeries(tick: number, endTick: number = tick + 1): Tally[] {
+  toSeries(tick: number, scope: Scope = 'all', endTick: number = tick + 1): Tally[] {
     const series = Array<Tally>(Math.min(tick - this.firstTick + 1, HISTORY_TICKS)).fill(NO_REQUESTS);
-    for (const sample of this.#samples)
-      if (sample.tick < endTick) series[series.length - 1 - (tick - sample.tick)] = sample.tally;
+    for (const { tick: sampled, tally, kinds } of this.#samples) {
+      if (sampled >= endTick) break;
+      series[series.length - 1 - (tick - sampled)] =
+        scope === 'all' ? tally : { ...tally, failures: Math.max(0, tally.failures - kinds.response) };
+    }
     return series;
   }
 }
@@ -140,29 +151,46 @@ export class RouteWatch {
     this.#route.add(tick, responses, { failures, isUnreachable });
     const endpoints = instances.slice(0, LISTED_ENDPOINTS_MAX).map(({ endpoint }) => endpoint);
     this.#judge(this.#route, { endpoints, sinceMs: nowMs }, judgeRoute);
-    let references: References | undefined;
+    const judgeSubject = this.#createInstanceJudge();
     for (const [{ id, endpoint }, subject] of subjects) {
       // The route's finding covers this.
       if (isUnreachable) subject.unreachableTicks = 0;
-      this.#judge(subject, { instance: id, endpoints: [endpoint], sinceMs: nowMs }, (own) => {
-        references ??= this.#sumReferences();
-        const compare = (total: TallySeries): Evidence | undefined =>
-          judgeInstance(own, subtract(total.slice(-own.length), own));
-        const evidence = compare(references.all);
-        return evidence && compare(references.settled.get(subject.firstTick) ?? own) && evidence;
-      });
+      this.#judge(subject, { instance: id, endpoints: [endpoint], sinceMs: nowMs }, (own) =>
+        judgeSubject(subject, own),
+      );
     }
   }
 
-  #sumReferences(): References {
+  /** Valid for the current tick. Sums the references only once an instance is suspect. */
+  #createInstanceJudge(): (subject: Subject, own: TallySeries) => Evidence | undefined {
+    let references: { all: References; withoutTimeouts: References | undefined } | undefined;
+    return (subject, own) => {
+      references ??= {
+        all: this.#sumReferences('all'),
+        withoutTimeouts: this.#attempts.hasTimeouts ? this.#sumReferences('withoutTimeouts') : undefined,
+      };
+      const { all, withoutTimeouts } = references;
+      const compare = (select: (references: References) => TallySeries): Evidence | undefined =>
+        judgeInstance(
+          toComparison(own, select(all)),
+          withoutTimeouts && toComparison(subject.toSeries(this.#tick, 'withoutTimeouts'), select(withoutTimeouts)),
+        );
+      const evidence = compare((each) => each.all);
+      return evidence && compare(({ settled }) => settled.get(subject.firstTick) ?? []) && evidence;
+    };
+  }
+
+  #sumReferences(scope: Scope): References {
     const tick = this.#tick;
     const newestFirst = [...this.#instances.values()].sort((a, b) => b.firstTick - a.firstTick);
-    let total = this.#attempts.toSeries(tick);
-    for (const each of newestFirst) if (each.observation !== undefined) total = subtract(total, each.toSeries(tick));
+    let total = this.#attempts.toSeries(tick, scope);
+    for (const each of newestFirst)
+      if (each.observation !== undefined) total = subtract(total, each.toSeries(tick, scope));
     const [all, settled] = [total, new Map<number, TallySeries>()];
     for (const each of newestFirst) {
       if (!settled.has(each.firstTick)) settled.set(each.firstTick, total);
-      if (each.observation === undefined) total = subtract(total, each.toSeries(tick, each.firstTick + SETTLE_TICKS));
+      if (each.observation === undefined)
+        total = subtract(total, each.toSeries(tick, scope, each.firstTick + SETTLE_TICKS));
     }
     return { all, settled };
   }
@@ -198,3 +226,8 @@ const subtract = (total: readonly Tally[], part: readonly Tally[]): Tally[] =>
     const own = part[at - total.length + part.length] ?? NO_REQUESTS;
     return { requests: requests - own.requests, failures: failures - own.failures };
   });
+
+const toComparison = (own: TallySeries, total: TallySeries): ComparedSeries => ({
+  own,
+  others: subtract(total.slice(-own.length), own),
+});

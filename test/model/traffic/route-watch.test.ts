@@ -29,21 +29,30 @@ it('catches the share of bad releases that the manual states', () => {
 describe('a finding', () => {
   interface Load {
     readonly rate?: number;
+    /** The share of the remaining requests that time out. */
+    readonly timeouts?: number;
     readonly requests?: number;
     readonly incarnation?: string;
     readonly isUnreachable?: boolean;
   }
 
+  type Phase = [ticks: number, ...instances: Load[]];
+
   /** Returns the subjects of the findings after each change: an instance's index, or `route`. */
-  function play(...phases: [ticks: number, ...instances: Load[]][]): string[] {
-    const [watch, random, changes] = [new RouteWatch(), createRandom(1), ['']];
+  const play = (...phases: Phase[]) => playWithSeed(1, phases);
+
+  function playWithSeed(seed: number, phases: Phase[]): string[] {
+    const [watch, random, changes] = [new RouteWatch(), createRandom(seed), ['']];
     for (const [ticks, ...loads] of phases) {
       for (let tick = 0; tick < ticks; tick++) {
-        const instances = loads.map(({ rate = 0, requests = 50, incarnation = '', isUnreachable = false }, at) => {
-          const status = range(requests).filter(() => random() < rate).length;
-          const failures = { status, connection: 0, response: 0 };
-          return { id: `${at}`, endpoint: '', incarnation: at + incarnation, requests, failures, isUnreachable };
-        });
+        const instances = loads.map(
+          ({ rate = 0, timeouts = 0, requests = 50, incarnation = '', isUnreachable = false }, at) => {
+            const status = range(requests).filter(() => random() < rate).length;
+            const response = timeouts && range(requests - status).filter(() => random() < timeouts).length;
+            const failures = { status, connection: 0, response };
+            return { id: `${at}`, endpoint: '', incarnation: at + incarnation, requests, failures, isUnreachable };
+          },
+        );
         const sum = (pick: (each: (typeof instances)[0]) => number) =>
           instances.reduce((all, each) => all + pick(each), 0);
         watch.record(
@@ -90,6 +99,30 @@ describe('a finding', () => {
   it.for([10, 30, 60])('does not follow from timeouts that reach a restarted instance %d ticks late', (delay) => {
     const [old, restarted] = [{ rate: 0.3 }, { incarnation: 'new' }];
     expect(play([30, old, old], [delay, old, restarted], [300, old, { ...old, ...restarted }])).toEqual([]);
+  });
+
+  describe('while a tenth of the requests to every instance time out', () => {
+    const old = { timeouts: 0.1, requests: 25 };
+    /** Counts the seeds in which one of four instances is blamed after it restarts and plays `phases`. */
+    const countBlamed = (...phases: [ticks: number, restarted: Load][]) =>
+      range(100).filter((seed) => {
+        const after = phases.map(
+          ([ticks, load]): Phase => [ticks, { requests: 25, incarnation: 'new', ...load }, old, old, old],
+        );
+        return playWithSeed(seed, [[30, old, old, old, old], ...after]).length > 0;
+      }).length;
+
+    it("is made about a bad release during its turn, before the instance's own timeouts arrive", () => {
+      expect(countBlamed([15, { rate: 0.22 }])).toBeGreaterThanOrEqual(95);
+    });
+
+    it('is not made about a good release', () => {
+      expect(countBlamed([20, {}], [60, { timeouts: 0.1 }])).toBe(0);
+    });
+
+    it('is rarely made about a release that fails fast instead of hanging', () => {
+      expect(countBlamed([45, { rate: 0.1 }])).toBeLessThanOrEqual(2);
+    });
   });
 
   it('does not follow from a shared outage that begins when another instance restarts', () => {
