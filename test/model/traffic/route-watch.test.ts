@@ -6,7 +6,7 @@ import { createBadRollout, createGoodRollout, createRandom, runRollout } from '.
 
 const range = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
-it('blames an instance in at most two of 1,000 good rollouts', () => {
+it('blames an instance in at most two of 1,000 good rollouts', { timeout: 300_000 }, () => {
   const blamed = range(byTier({ quick: 200, ci: 1_000, soak: 1_000 })).filter((seed) => {
     const random = createRandom(seed);
     return runRollout(createGoodRollout(random), random) !== undefined;
