@@ -1,4 +1,4 @@
-/** The rules for snippets in docs/route-rules.md, written naively and without the implementation. */
+/** The rules for snippets in docs/reference/route-rules.md, written naively and without the implementation. */
 import { posix } from 'node:path';
 import fc from 'fast-check';
 import * as oracle from '../../model/routes/oracle.ts';
