@@ -1,10 +1,10 @@
 /** `npm run reference`: rewrites the generated reference and the JSON Schemas. */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { GENERATED_DIRECTORIES, generateReference } from './reference.ts';
+import { generateReference, listGeneratedPaths } from './reference.ts';
 
 const { files, entries } = await generateReference();
-for (const directory of GENERATED_DIRECTORIES) await rm(directory, { recursive: true, force: true });
+for (const path of listGeneratedPaths()) await rm(path);
 for (const { path, text } of files) {
   await mkdir(dirname(path), { recursive: true });
   await writeFile(path, text);

@@ -1,6 +1,6 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { GENERATED_DIRECTORIES, generateReference } from '../../../packaging/docgen/reference.ts';
+import { generateReference, listGeneratedPaths } from '../../../packaging/docgen/reference.ts';
 
 const { files, entries } = await generateReference();
 
@@ -21,10 +21,7 @@ it.each(files)('$path is up to date; if not, run npm run reference', ({ path, te
 });
 
 it('leaves no obsolete generated files', () => {
-  const present = GENERATED_DIRECTORIES.filter(existsSync).flatMap((directory) =>
-    readdirSync(directory).map((name) => `${directory}/${name}`),
-  );
-  expect(present.sort()).toEqual(files.map(({ path }) => path).sort());
+  expect(listGeneratedPaths().sort()).toEqual(files.map(({ path }) => path).sort());
 });
 
 it('describes every item with more than its name', () => {
