@@ -76,7 +76,7 @@ export const DEPENDENCY_SETTINGS: LabelTable = {
 };
 
 export const ROUTE_SYNTAX = `A route is \`HOST\`, \`HOST/PATH\` or \`/PATH\`, and a host may start with \`*.\`. It may be
-      followed by the [options](../route-rules.md#options) \`:strip\`, \`:sticky\`, \`:grpc\`, \`:https\`, \`:timeout=DURATION\` and
+      followed by the [options](route-rules.md#options) \`:strip\`, \`:sticky\`, \`:grpc\`, \`:https\`, \`:timeout=DURATION\` and
       \`:use=NAME\`. An instance is limited to ${INSTANCE_ROUTES_MAX} routes. An invalid route is not served, and the service is still registered.`;
 
 export const ROUTE_SETTINGS: LabelTable = {

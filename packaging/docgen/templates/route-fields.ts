@@ -25,7 +25,7 @@ const ROUTE_FIELDS: Readonly<Record<keyof SiteRoute, string>> = {
   servers: 'The healthy and held instances with a positive weight. If there are none, answer 503.',
   weightedEndpoints: 'The endpoints, separated by spaces, and repeated in proportion to their weights to about 1%.',
   name: 'The route as `rosterctl route list` shows it, without options.',
-  options: 'Always false here. A route that depends on [options](../route-rules.md#your-own-template) has no servers.',
+  options: 'Always false here. A route that depends on [options](route-rules.md#your-own-template) has no servers.',
 };
 
 const SERVER_FIELDS: Readonly<Record<keyof RouteServer, string>> = {
