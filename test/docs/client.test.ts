@@ -1,18 +1,20 @@
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
+import { readPage } from './pages.ts';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const ADDRESS = "'127.0.0.1:2379'";
 const SEPARATOR = '-- next example --';
 
-it('the examples in docs/client.md compile in strict mode and print the documented output', async () => {
-  const page = await readFile(join(PACKAGE_ROOT, 'docs/client.md'), 'utf8');
+it('the examples of the client library compile in strict mode and print the documented output', async () => {
+  // The reference page continues with the guide's client, and closes it.
+  const page = readPage('docs/client.md') + readPage('docs/reference/client-rules.md');
   const examples = [...page.matchAll(/^```ts\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)];
   expect(examples.length).toBeGreaterThan(10);
   const store = await startRoster();
