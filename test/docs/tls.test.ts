@@ -1,7 +1,7 @@
 import { it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { followPage } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
 const RENDER_SCRIPT = `mkdir conf.d templates
 rosterctl put /a 1 > /dev/null
@@ -12,6 +12,8 @@ roster confd --onetime --stdout --confdir .`;
 const PEER_PORT_CHECK_SCRIPT = `for name in a/peer- root/ a/; do
   curl -sf -o /dev/null --cacert tls/peer-ca.pem --cert tls/"$name"cert.pem --key tls/"$name"key.pem https://127.0.0.1:2380/members && echo "$name accepted" || echo "$name rejected"
 done`;
+
+const READ_AS_ALICE = 'ETCDCTL_CERT=tls/alice/cert.pem ETCDCTL_KEY=tls/alice/key.pem rosterctl get greeting';
 
 it('the commands on the TLS page set up a member that accepts only its own clients', async (context) => {
   requirePeers(context, 'curl');
@@ -28,6 +30,12 @@ it('the commands on the TLS page set up a member that accepts only its own clien
       'ETCDCTL_CERT= ETCDCTL_KEY= ': {
         after: RENDER_SCRIPT,
         expectedOutput: 'the server requires a client certificate\na=1\n',
+      },
+      'roster tls renew': { expectedOutput: /^wrote tls\/a, valid until.*\nwrote tls\/root, valid until/ },
+      'roster tls revoke': {
+        before: `roster tls client alice > /dev/null; ${READ_AS_ALICE}`,
+        after: formatWaitLoop(`! ${READ_AS_ALICE}`),
+        expectedOutput: /^greeting\nhello\nrevoked every certificate issued to alice/,
       },
     },
   });
