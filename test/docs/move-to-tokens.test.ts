@@ -34,7 +34,7 @@ const readOldPage = (page: string) => execFileSync('git', ['show', `${COMMIT}:${
 
 /** Returns the inline code of the manual's procedure that starts with `prefix`. */
 function quoteManual(prefix: string): string {
-  const [section] = /## Move to tokens\n.*?\n## /s.exec(readPage('docs/upgrading.md'))!;
+  const [section] = /## Move to tokens\n.*?\n## /s.exec(readPage('docs/reference/older-versions.md'))!;
   return section.split('`').find((code) => code.startsWith(prefix))!;
 }
 

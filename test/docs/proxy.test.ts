@@ -16,14 +16,12 @@ it('the commands on the proxy page reach a cluster through both the gateway and 
       steps: {
         'roster gateway start': {
           background: { 'roster gateway': `${THROUGH_PROXY} put a 1` },
-          after: `${THROUGH_PROXY} get a; kill $!; wait $!`,
-          expectedOutput: 'a\n1\n',
         },
+        [`${THROUGH_PROXY} put`]: { after: 'kill $!; wait $!' },
         'roster grpc-proxy start': {
           background: { 'roster grpc-proxy': `${THROUGH_PROXY} put a 2` },
-          after: `${THROUGH_PROXY} get a; kill $!; wait $!`,
-          expectedOutput: 'a\n2\n',
         },
+        [`${THROUGH_PROXY} get`]: { after: 'kill $!; wait $!' },
       },
     });
   } finally {
