@@ -1,14 +1,17 @@
 import { describe, it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
-import { followPage } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
-const UPSTREAMS = `mkdir -p /etc/confd/conf.d /etc/confd/templates
-echo '{{range getvs "/services/web/*"}}server {{.}};{{end}}' > /etc/confd/templates/web.tmpl
-printf '[template]\\nsrc = "web.tmpl"\\ndest = "web.conf"\\nkeys = ["/services"]\\n' > /etc/confd/conf.d/web.toml
-rosterctl put /services/web/a 10.0.0.7:80 > /dev/null`;
+const PUBLISHING_RENDERER = `echo '{{getv "/app/pool" "10"}}' > app.tmpl
+roster confd --template app.tmpl:app.conf --state-dir state --publish state &
+${formatWaitLoop('rosterctl get --prefix /_roster/renderers/ | grep \'"state":"ok"\'')}`;
 
 describe('the confd migration page', () => {
   it('shows the actual output of its commands', () => followPage('docs/from-confd.md', {}));
+});
+
+describe('the renderer backends page', () => {
+  it('shows the actual output of its commands', () => followPage('docs/reference/renderer-backends.md', {}));
 });
 
 describe('the renderer manual', () => {
@@ -17,22 +20,39 @@ describe('the renderer manual', () => {
     try {
       await followPage('docs/confd.md', {
         endpoint: store.endpoint,
-        // Commands that do not specify a directory default to /etc/confd.
-        env: { CONFD_CONFDIR: 'etc/confd' },
-        replace: { '10.0.0.1:2379': store.endpoint, '/etc/confd': 'etc/confd' },
         steps: {
-          'roster confd --watch --node 10.0.0.1:2379 --confdir': {
-            before: UPSTREAMS,
-            // Add a key after the renderer exits, so that --noop has a change to show.
-            background: {
-              'roster confd --watch':
-                'grep "server 10.0.0.7:80;" web.conf && finish && rosterctl put /services/web/b 10.0.0.8:80',
-            },
-            expectedOutput: /^-server 10\.0\.0\.7:80;\n\+server 10\.0\.0\.7:80;server 10\.0\.0\.8:80;$/m,
+          'roster confd --watch': { after: formatWaitLoop('grep reloaded reloads.log') },
+          'rosterctl put /app/pool 20': { until: { 'rosterctl put': 'grep 20 app.conf' } },
+          // Both status commands exit with 1 while a file is failing.
+          'rosterctl put /app/pool many': {
+            before: 'set +e',
+            until: { 'rosterctl put': 'rosterctl failing | grep check:' },
+            after: 'set -e; cat app.conf',
+            expectedOutput:
+              /^FILE +STATE +REVISION +NEXT RETRY +LAST ERROR\n\S+\/app\.conf +failed .* check: grep .*: exit status 1\npool = 20\n$/,
           },
-          'roster confd --watch --publish state': {
-            background: { 'roster confd': 'rosterctl get --prefix /_roster/renderers/ | grep \'"state":"ok"\'' },
-            expectedOutput: /^\/_roster\/renderers\/[^/]+\/web\.toml\n\{.*"state":"ok".*\}\n$/,
+          'rosterctl failing': {
+            before: 'set +e',
+            after: 'set -e',
+            expectedOutput: /^\S+\/app\.conf on \S+ since \S+\n {2}check: grep .*: exit status 1\n$/,
+          },
+          'rosterctl put /app/pool 30': { until: { 'rosterctl put': 'grep 30 app.conf' } },
+        },
+      });
+    } finally {
+      await store.stop();
+    }
+  });
+
+  it('shows how to read the published reports', async () => {
+    const store = await startRoster();
+    try {
+      await followPage('docs/reference/renderer-rules.md', {
+        endpoint: store.endpoint,
+        steps: {
+          'rosterctl get': {
+            before: PUBLISHING_RENDERER,
+            expectedOutput: /^\/_roster\/renderers\/[^/]+\/.+\n\{.*"state":"ok".*\}\n$/,
           },
         },
       });

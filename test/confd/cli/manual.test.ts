@@ -11,7 +11,7 @@ import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 
-const page = readFileSync(new URL('../../../docs/confd.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/reference/renderer-rules.md', import.meta.url), 'utf8');
 
 /** Returns the first code block in the given language after `heading`. */
 function findCodeBlock(heading: string, language: string): string {
@@ -19,7 +19,7 @@ function findCodeBlock(heading: string, language: string): string {
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(rest)![1]!;
 }
 
-describe('the nginx examples in docs/confd.md', () => {
+describe('the nginx examples in docs/reference/renderer-rules.md', () => {
   let store: RunningRoster;
   let client: Client;
   let directory: string;
