@@ -22,12 +22,13 @@ it('the agent manual shows the actual output of its examples', async (context) =
       commands.includes('registrator explain'),
     )!;
     const port = await engine.findHostPort('web-1', '80/tcp');
+    const webPort = await freePort();
     await followPage('docs/registrator.md', {
       endpoint: store.endpoint,
       env: { DOCKER_HOST: engine.host },
       replace: {
         'unix:///var/run/docker.sock': engine.host,
-        '--port 8080 --drain 5s': `--port ${await freePort()} --ip 10.0.0.7 --drain 1s`,
+        '--port 8080 --drain 5s': `--port ${webPort} --ip 10.0.0.7 --drain 1s`,
         // Keep services registered with --once alive until the test ends.
         '--once': '--once --ttl 600',
       },
@@ -46,13 +47,35 @@ it('the agent manual shows the actual output of its examples', async (context) =
         'roster registrator exec': {
           before: `echo '{"scripts": {"start": "node server.cjs"}}' > package.json; echo "${SERVER_SCRIPT}" > server.cjs`,
           background: { 'roster registrator exec': 'rosterctl get --prefix /services/web/ | grep 10.0.0.7' },
-          after: 'finish; rosterctl get --prefix /services/web/',
           expectedOutput: /^(?!.*10\.0\.0\.7)/s,
+        },
+        'rosterctl get --prefix /services/web/': {
+          // Stopping the agent removes the key, so the second read prints nothing.
+          after: 'finish; rosterctl get --prefix /services/web/',
+          expectedOutput: `10.0.0.7:${webPort}\n`,
         },
       },
     });
   } finally {
     await store.stop();
     await engine.stop();
+  }
+});
+
+it('the layout reference shows the actual output of its examples', async () => {
+  const store = await startRoster();
+  const [defineShop] = parseCommandBlocks(readPage('docs/registrator.md'))[0]!.commands.split('roster registrator');
+  try {
+    await followPage('docs/reference/layouts.md', {
+      endpoint: store.endpoint,
+      replace: { '--once': '--once --ttl 600' },
+      steps: {
+        'roster registrator --no-docker --files services.d --hostname host1 --ip 10.0.0.7 --layout json': {
+          before: defineShop!,
+        },
+      },
+    });
+  } finally {
+    await store.stop();
   }
 });

@@ -17,7 +17,7 @@ export interface Mismatch {
 }
 
 interface Difference {
-  /** The bold label of the matching entry under "Differences" in docs/from-consul.md. */
+  /** The bold label of the matching entry under "Differences" in docs/reference/consul-compatibility.md. */
   readonly topic: string;
   readonly reason: string;
   /** Omitted if the generated requests never trigger the difference. */

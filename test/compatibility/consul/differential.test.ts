@@ -50,7 +50,7 @@ it.skipIf(consulBinary === undefined)(
 );
 
 it('documents exactly the known differences', async () => {
-  const page = await readFile(new URL('../../../docs/from-consul.md', import.meta.url), 'utf8');
+  const page = await readFile(new URL('../../../docs/reference/consul-compatibility.md', import.meta.url), 'utf8');
   const section = page.split(/^#+ /m).find((text) => text.startsWith('Differences\n'))!;
   const documented = [...section.matchAll(/^- (?:\*\*(.+?):?\*\*)?/gm)].map(([, topic]) => topic);
   expect(documented).toEqual([...new Set(DIFFERENCES.map(({ topic }) => topic))]);
