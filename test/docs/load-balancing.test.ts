@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { RendererFixture } from '../confd/renderer-fixture.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
-import { findBlockAfter, followPage, formatWaitLoop, readPage } from './pages.ts';
+import { findBlockAfter, followPage, readPage } from './pages.ts';
 
 const page = readPage('docs/load-balancing.md');
 
@@ -112,16 +112,19 @@ it('the deploy script restarts each node only while it is absent from the render
   const store = `--log-level warn --endpoints ${fixture.endpoint}`;
   await followPage('docs/load-balancing.md', {
     endpoint: fixture.endpoint,
+    env: { CONFD_CONFDIR: fixture.directory, CONFD_LOG_LEVEL: 'warn' },
     steps: {
-      'set -e': {
+      'roster confd': {
         before: `for n in 1 2 3; do
   mkdir $n
   printf '[[service]]\\nname = "web"\\nip = "127.0.0.1"\\nport = %s\\n' 800$n > $n/web.toml
   roster registrator ${store} --no-docker --hostname app-$n --files $n &
-done
-roster confd --watch --publish state --log-level warn --confdir ${fixture.directory} &
-${formatWaitLoop('rosterctl service wait web --healthy 3 --rendered')}
-ssh() { echo "restarting $1 beside $(cat ${fixture.outPath('web')})"; }`,
+done`,
+        background: { 'roster confd': 'rosterctl service wait web --healthy 3 --rendered' },
+      },
+      'rosterctl service wait': { expectedOutput: /web/ },
+      'set -e': {
+        before: `ssh() { echo "restarting $1 beside $(cat ${fixture.outPath('web')})"; }`,
         expectedOutput: /app-1 beside app-2 app-3 $.*app-2 beside app-1 app-3 $.*app-3 beside app-1 app-2 $/ms,
       },
     },

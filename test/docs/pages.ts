@@ -37,7 +37,17 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
   {
     page: 'docs/routes.md',
     startsWith: 'roster init renderer',
+    reason: 'test/packaging/booted.test.ts runs init',
+  },
+  ...['docs/routes.md', 'docs/https.md'].map((page) => ({
+    page,
+    startsWith: 'roster init agent',
     reason: 'test/packaging/booted.test.ts runs init, and test/e2e/routes/containers.test.ts the labeled containers',
+  })),
+  {
+    page: 'docs/replace-containers.md',
+    startsWith: './deploy.sh',
+    reason: 'test/e2e/routes/containers.test.ts runs it',
   },
   ...['--proxy-upstream-ca', '--https-redirect', '--trusted-proxies'].map((flag) => ({
     page: 'docs/route-options.md',
@@ -46,10 +56,19 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
   })),
   {
     page: 'docs/https.md',
-    startsWith: 'roster init renderer',
+    startsWith: 'roster init renderer --endpoints',
     reason: 'test/docs/production.test.ts runs init, and test/e2e/routes/acme.test.ts the proxies',
   },
-  { page: 'docs/https.md', startsWith: 'cp examples/certbot', reason: 'test/e2e/routes/certbot.test.ts runs Certbot' },
+  {
+    page: 'docs/https.md',
+    startsWith: 'roster init renderer --acme-directory',
+    reason: 'test/packaging/https-proxies.test.ts runs init with a private CA',
+  },
+  {
+    page: 'docs/import-certificates.md',
+    startsWith: 'cp examples/certbot',
+    reason: 'test/e2e/routes/certbot.test.ts runs Certbot',
+  },
   { page: 'docs/start.md', startsWith: 'mkdir ~/shop', reason: 'test/e2e/install.test.ts runs it' },
 ];
 

@@ -1,4 +1,4 @@
-/** The routing rules of docs/routes.md, written naively and without the implementation, and generators of their input. */
+/** The rules of docs/reference/route-rules.md, written naively and without the implementation, and input generators. */
 import fc from 'fast-check';
 
 export interface Declaration {

@@ -16,7 +16,7 @@ it('blames an instance in at most two of 1,000 good rollouts', { timeout: 300_00
 
 it('catches the share of bad releases that the manual states', () => {
   const rows = byTier({ quick: [10, 50, 200], ci: [10, 50, 100, 200, 2_000], soak: [10, 50, 100, 200, 2_000] });
-  const page = readFileSync('docs/traffic.md', 'utf8').replaceAll(/ +/g, ' ');
+  const page = readFileSync('docs/reference/traffic-rules.md', 'utf8').replaceAll(/ +/g, ' ');
   for (const perSecond of rows) {
     const shares = [0.05, 0.2, 0.5, 1].map((rate) => {
       const delays = range(100).map((seed) => runRollout(createBadRollout(perSecond, rate), createRandom(seed), 15));
