@@ -1,5 +1,5 @@
 /**
- * Key-value export files. Writes the `rosterctl export` format (docs/rosterctl.md, "Export and import"). Reads that
+ * Key-value export files. Writes the `rosterctl export` format (docs/reference/rosterctl-rules.md). Reads that
  * format, a `/kv/PREFIX?prefix` response, or a plain object that maps keys to values.
  */
 import { type Bytes, CONTROL_CHARACTERS, fromText, toText } from './bytes.ts';

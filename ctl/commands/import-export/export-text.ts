@@ -1,6 +1,6 @@
 /**
  * Formats keys and values as readable JSON with one key per line, so identical data always produces identical output.
- * See docs/rosterctl.md for the format.
+ * See docs/reference/rosterctl-rules.md for the format.
  */
 import type { KeyValue } from '../../../client/index.ts';
 import { type ByteString, toBase64, utf8ToText } from '../../../core/util/bytes.ts';

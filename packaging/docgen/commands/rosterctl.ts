@@ -8,7 +8,7 @@ import { toEnvVarName } from '../../../lib/flags/environment.ts';
 import { type CommandDoc, type CommandPage, type FlagDoc, listFlags } from './command.ts';
 import { readCommand, readCommandTree } from './commander.ts';
 
-const INTRODUCTION = `The commands and flags of \`rosterctl\`, for API 3 and API 2. For tasks and exit codes, see the [rosterctl guide](../rosterctl.md).
+const INTRODUCTION = `The commands and flags of \`rosterctl\`, for API 3 and API 2. See also the [rosterctl guide](../rosterctl.md) and the [exit codes](rosterctl-rules.md#exit-codes).
 
 The global flags under [\`rosterctl\`](#rosterctl) apply to every API 3 command, and those under [\`rosterctl --api 2\`](#rosterctl---api-2) to
 every API 2 command. A flag overrides its environment variable. A command that exists only in API 2, such as \`ls\`, does not need \`--api 2\`.

@@ -38,7 +38,7 @@ export const REGISTRATION_SETTINGS: LabelTable = {
   ignore,
   address: {
     fallback: "The agent's `--address`",
-    description: `Comma-separated [rules](../registrator.md) that select the address to register, such as
+    description: `Comma-separated [rules](agent-rules.md#address-rules) that select the address to register, such as
       \`network:backend,host\`. The first match wins.`,
   },
   addresses: {

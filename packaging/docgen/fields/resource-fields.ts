@@ -189,7 +189,7 @@ const template: FieldDescriptions<typeof shape> = {
   proxy_max_timeout: { type: 'duration', default: '24h', description: "The limit on a route's `:timeout`." },
   counts_file: {
     type: 'string',
-    description: `The file to which nginx or Caddy logs requests for [counting](../traffic.md#counting). With \`proxy\`, it
+    description: `The file to which nginx or Caddy logs requests for [counting](traffic-rules.md#counting). With \`proxy\`, it
       replaces the default, and \`""\` turns counting off.`,
   },
   create_dest_dirs: { type: 'boolean', default: true, description: 'Creates missing destination directories.' },

@@ -35,7 +35,7 @@ export function formatResourcePage(): GeneratedFile {
     '## Reload fields',
     `These fields can appear in a template's table or at the top level. Set at most one reload method: \`reload_cmd\`,
 \`reload_url\`, \`reload_pid_file\`, \`reload_container\` or \`exec_cmd\`. \`confirm_reload\`, \`haproxy_socket\`, \`probe_cmd\` and
-\`rollback\` require a reload method. See also [Signals and processes](../processes.md) and [Roll out a change](../rollouts.md).`,
+\`rollback\` require a reload method. See also [Process rules](process-rules.md) and [Roll out a change](../rollouts.md).`,
     formatFields(TEMPLATE_TABLE, RELOAD_NAMES),
     '## Top-level fields',
     `If a file sets any field above its first table, its templates are updated together, and all reload fields must be at the

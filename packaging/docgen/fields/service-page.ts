@@ -23,14 +23,14 @@ const formatNames = (names: Iterable<string>): string => [...names].map(formatCo
 
 export function formatServicePage(): GeneratedFile {
   const summary = `Every field of the files that define services for the agent. For a walkthrough, see
-[Service discovery with the agent](../registrator.md).`;
+[Register services with the agent](../registrator.md).`;
   const probes: readonly string[] = PROBES;
   const options = Object.keys(CHECK_TABLE.fields).filter((name) => !probes.includes(name));
   return formatPage('service-files', 'Service files', summary, [
     formatCodeBlock('toml', EXAMPLE),
     '## File format',
     `- The agent reads \`*.toml\`, \`*.yaml\`, \`*.yml\` and \`*.json\` files in its \`--files\` directory. It also reads
-  [Consul definitions](../from-consul.md) in HCL or JSON, which this page and the schema do not cover.
+  [Consul definitions](consul-compatibility.md#service-definitions) in HCL or JSON, which this page and the schema do not cover.
 - A JSON file that uses Consul's field names, including the aliases below, is read as a Consul definition unless it also
   has a field or value that only Roster supports, such as \`ip\`.
 - A file contains one service or a list of services, either at the top level or under \`service\` or \`services\`. A YAML
