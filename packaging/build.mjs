@@ -22,7 +22,11 @@ const hasTools = existsSync('node_modules/typescript');
 
 const configFiles = readdirSync('.').filter((name) => /^(?:package|tsconfig).*\.json$/.test(name));
 const sources = include.flatMap(listFiles);
-const scripts = listFiles('packaging').filter((path) => path.endsWith('.mjs'));
+// The documentation site is not an input, and has its own node_modules.
+const scripts = readdirSync('packaging', { withFileTypes: true })
+  .filter(({ name }) => name !== 'site')
+  .flatMap((entry) => (entry.isDirectory() ? listFiles(join('packaging', entry.name)) : join('packaging', entry.name)))
+  .filter((path) => path.endsWith('.mjs'));
 const consoleSources = listFiles('console');
 const listBundledSources = (name) => readInventory(name)?.sources ?? [];
 

@@ -4,6 +4,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utime
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import { isOutsideSite } from './checkout.ts';
 
 const ALL_STEPS = ['compile', 'bundle', 'console', 'manuals'];
 const PROGRAM_STEPS = ['compile', 'bundle', 'manuals'];
@@ -62,7 +63,7 @@ function build(failingStep?: string): string[] {
 
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), 'roster-build-'));
-  cpSync('packaging', resolvePath('packaging'), { recursive: true });
+  cpSync('packaging', resolvePath('packaging'), { recursive: true, filter: isOutsideSite });
   for (const [path, text] of Object.entries(FILES)) write(path, text);
   execFileSync('git', ['init', '--quiet'], { cwd: resolvePath(''), stdio: 'ignore' });
   commit();
@@ -77,6 +78,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 it.each<[string, () => void, string[]]>([
   ['an mtime change', () => utimesSync(resolvePath('core/a.ts'), 2e9, 2e9), []],
+  ['a dependency of the site', () => write('packaging/site/node_modules/a/index.mjs', ''), []],
   ['a new test', () => write('test/a.test.ts', ''), []],
   ['removing the development tools', () => remove('node_modules'), []],
   ['an edit', () => write('core/a.ts', 'edited'), PROGRAM_STEPS],

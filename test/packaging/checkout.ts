@@ -1,15 +1,18 @@
 import { existsSync } from 'node:fs';
 import { cp, mkdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
+
+/** A filter for copies of `packaging`. The documentation site's dependencies are large, and no package needs them. */
+export const isOutsideSite = (path: string): boolean => resolve(path) !== join(PACKAGE_ROOT, 'packaging/site');
 
 /** Copies the compiled package to `directory`, so that commands from the documentation can write to it. */
 export async function copyCheckout(directory: string): Promise<void> {
   await mkdir(directory, { recursive: true });
   for (const name of ['package.json', 'README.md', 'CHANGELOG.md', 'LICENSE', 'docs', 'packaging', 'dist'])
-    await cp(join(PACKAGE_ROOT, name), join(directory, name), { recursive: true });
+    await cp(join(PACKAGE_ROOT, name), join(directory, name), { recursive: true, filter: isOutsideSite });
 }
 
 /** Copies the runtime files to where `npm install` would put them. Much faster than packing and installing. */

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { TestContext } from 'vitest';
 
 /** External programs that some tests need, mapped to their Debian packages. */
@@ -57,7 +58,7 @@ const OPTIONAL_PEERS = {
   pebble: 'go install github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3, and add $(go env GOPATH)/bin to PATH',
   'consul.js': 'npm install --prefix DIR consul@2, and set NODE_PATH=DIR/node_modules',
 } as const;
-export type Peer = 'etcd' | keyof typeof DEBIAN_PACKAGES | keyof typeof OPTIONAL_PEERS;
+export type Peer = 'etcd' | 'vitepress' | keyof typeof DEBIAN_PACKAGES | keyof typeof OPTIONAL_PEERS;
 
 function isOptional(peer: Peer): peer is keyof typeof OPTIONAL_PEERS {
   return Object.hasOwn(OPTIONAL_PEERS, peer);
@@ -65,11 +66,15 @@ function isOptional(peer: Peer): peer is keyof typeof OPTIONAL_PEERS {
 
 function formatMissingMessage(peer: Peer): string {
   if (peer === 'etcd') return 'etcd-newest is not installed: .ci/etcd/build DIR, and add DIR to PATH';
+  if (peer === 'vitepress') return 'vitepress is not installed: npm ci --prefix packaging/site';
   return `${peer} is not installed: ${isOptional(peer) ? OPTIONAL_PEERS[peer] : `apt-get install ${DEBIAN_PACKAGES[peer]}`}`;
 }
 
 /** Debian's Python modules are not on the PATH. */
 const PYTHON_MODULES = '/usr/lib/python3/dist-packages';
+const VITEPRESS = fileURLToPath(
+  new URL('../../packaging/site/node_modules/vitepress/bin/vitepress.js', import.meta.url),
+);
 
 /** The programs to look for, in order of preference, if they differ from the peer's name. */
 const PROGRAM_NAMES: Partial<Record<Peer, readonly string[]>> = {
@@ -86,6 +91,7 @@ function locatePeer(peer: Peer): string | undefined {
     const directories = (process.env.NODE_PATH ?? '').split(delimiter).filter((folder) => folder !== '');
     return directories.map((folder) => join(folder, 'consul')).find((path) => existsSync(path));
   }
+  if (peer === 'vitepress') return [VITEPRESS].find((path) => existsSync(path));
   if (peer === 'consul.py') return [`${PYTHON_MODULES}/consul`].find((path) => existsSync(path));
   const names = PROGRAM_NAMES[peer] ?? [peer];
   const script = `PATH="$PATH:/usr/sbin:/sbin"; ${names.map((name) => `command -v ${name}`).join(' || ')}`;

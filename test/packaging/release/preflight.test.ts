@@ -15,6 +15,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { VERSION_PATTERNS } from '../../../packaging/release/versions.mjs';
 import { ROSTER_VERSION } from '../../../server/config/version.ts';
+import { isOutsideSite } from '../checkout.ts';
 
 describe('npm run release', () => {
   let directory = '';
@@ -41,7 +42,7 @@ describe('npm run release', () => {
     symlinkSync(execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim(), join(directory, 'bin/git'));
     writeFileSync(join(directory, 'bin/apt-get'), '#!/bin/sh\n', { mode: 0o755 });
     for (const path of ['packaging', 'package.json', ...Object.keys(VERSION_PATTERNS)])
-      cpSync(path, resolvePath(path), { recursive: true });
+      cpSync(path, resolvePath(path), { recursive: true, filter: isOutsideSite });
     // The section of a version that has just been started is empty, which would fail an earlier check.
     writeFileSync(resolvePath('CHANGELOG.md'), `# Changelog\n\n## ${ROSTER_VERSION}\n\n- A change.\n`);
     git('init', '--quiet');

@@ -2,7 +2,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Files that take a minute or more in CI, or account for much of `npm test`. */
 const LONG_RUNNING_FILES =
-  /\/(?:upgrade|install|chaos|sim|planted-bugs|three-members-of-roster|grpc-proxy\/client|client\/etcd\/(?:roster|etcd)|connection-faults|startup-errors|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|session-expiry|process\/callers|template-limits|rollouts\/(?:quorum|php-fpm))\.test\.ts$/;
+  /\/(?:upgrade|install|chaos|sim|planted-bugs|three-members-of-roster|grpc-proxy\/client|client\/etcd\/(?:roster|etcd)|connection-faults|startup-errors|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|session-expiry|process\/callers|template-limits|docs\/site|rollouts\/(?:quorum|php-fpm))\.test\.ts$/;
 /** Number of other files scheduled between long ones, so that the long files do not all compete for CPU at once. */
 const FILES_BETWEEN_LONG_FILES = 4;
 
