@@ -34,8 +34,8 @@ it('the service commands on the deployment page work', async (context) => {
       env: { npm_config_prefix: dir, PATH: `${dir}:${process.env.PATH}` },
       wrapper: ['unshare', '--mount', 'sh', '-c', PRIVATE_ETC_SCRIPT, 'sh'],
       steps: {
-        'files=': {
-          before: `cd ${ROOT}`,
+        'files=': { before: `cd ${ROOT}` },
+        'roster init member': {
           expectedOutput: /ExecStart=.* serve[\s\S]*ExecStart=.* registrator[\s\S]*ExecStart=.* confd/,
         },
         'docker compose': { expectedOutput: /^services:$/m },

@@ -30,15 +30,18 @@ cd ..`;
     timeoutMs: 500_000,
     replace: { '/etc/default/etcd': './etcd.env', '/var/lib/etcd/': './etcd-', ...addresses },
     steps: {
-      'systemctl disable': {
+      [`${CTL_FIRST_MEMBER} put`]: {
         before: `unset ETCDCTL_ENDPOINTS
 systemctl() { ${stop(1)}; }
 ${startMachine(1, 'db1=http://10.0.0.1:2380')}
 ${put('color')}
 cd machine1`,
+        expectedOutput: 'OK\n',
+      },
+      'roster convert /var/lib/etcd/default --dry-run': {
         background: { 'roster serve': `${CTL_FIRST_MEMBER} endpoint health` },
         after: `${CTL_FIRST_MEMBER} get color --print-value-only`,
-        expectedOutput: /^keys +1 v3, 0 v2\n[\s\S]*^Dry run: .*\nblue\n$/m,
+        expectedOutput: /^keys +2 v3, 0 v2\n[\s\S]*^Dry run: .*\nblue\n$/m,
       },
       'rm -r /var/lib/etcd/default/member.etcd': {},
       'roster convert': {

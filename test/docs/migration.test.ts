@@ -5,6 +5,7 @@ import { followPage, formatWaitLoop, parseCommandBlocks, readPage } from './page
 
 const CTL_PRIMARY = 'rosterctl --endpoints 10.0.0.1:2379';
 const CTL_SECONDARY = 'rosterctl --endpoints 10.0.0.1:4379';
+const MIGRATE = 'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379';
 
 it('the commands on the migration page move all data from etcd to Roster and back', async (context) => {
   requirePeers(context, 'etcd-oldest', 'etcdctl');
@@ -27,6 +28,9 @@ stop_others() {
 }
 ${startEtcd('/var/lib/etcd/default')}
 { ${CTL_PRIMARY} put color green; ${CTL_PRIMARY} user add root:secret; ${CTL_PRIMARY} user grant-role root root; } > /dev/null`;
+  const cutOver = `kill $!; wait $! || true
+${MIGRATE}
+${CTL_SECONDARY} get color --print-value-only; stop_others`;
   await followPage('docs/migration.md', {
     timeoutMs: 500_000,
     replace: {
@@ -47,20 +51,22 @@ ${startEtcd('/var/lib/etcd/default')}
         after: `${CTL_SECONDARY} get color --print-value-only`,
         expectedOutput: /\nCopied 1 user and \d roles?\.\nEQUAL: [\s\S]*\ngreen\n$/,
       },
-      'rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --follow': {
-        before: `stop_others; rm -r /var/lib/roster; ${serveSecondary} &\n${formatWaitLoop(`${CTL_SECONDARY} endpoint health`)}`,
-        background: {
-          'rosterctl migrate': `grep EQUAL $out && ${CTL_PRIMARY} put color blue && ${CTL_SECONDARY} get color | grep blue`,
-        },
-        after: 'stop_others; rm -r /var/lib/roster',
-        expectedOutput: /EQUAL/,
-      },
       'rosterctl --endpoints 10.0.0.1:2379 snapshot save etcd.db\nroster snapshot restore': {
-        after: `${CTL_PRIMARY} put color red; ${serveSecondary} &
+        before: 'stop_others; rm -r /var/lib/roster',
+        after: `${CTL_PRIMARY} put color blue; ${serveSecondary} &
 ${formatWaitLoop(`${CTL_SECONDARY} endpoint health`)}
-rosterctl migrate --from 10.0.0.1:2379 --to 10.0.0.1:4379 --overwrite
-${CTL_SECONDARY} get color --print-value-only; stop_others`,
-        expectedOutput: /\nMigration complete\.[\s\S]*\nred\n$/,
+${MIGRATE} --follow --overwrite &
+${formatWaitLoop('grep EQUAL $out', 'kill -0 $!')}
+${cutOver}`,
+        expectedOutput: /\nMigration complete\.[\s\S]*\nblue\n$/,
+      },
+      [`${MIGRATE} --follow`]: {
+        before: `rm -r /var/lib/roster; ${serveSecondary} &\n${formatWaitLoop(`${CTL_SECONDARY} endpoint health`)}`,
+        background: {
+          'rosterctl migrate': `grep EQUAL $out && ${CTL_PRIMARY} put color red && ${CTL_SECONDARY} get color | grep red`,
+        },
+        after: cutOver,
+        expectedOutput: /EQUAL[\s\S]*\nMigration complete\.[\s\S]*\nred\n$/,
       },
       'systemctl disable --now etcd': {
         background: { 'roster serve': `${CTL_PRIMARY} endpoint health` },

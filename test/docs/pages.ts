@@ -32,6 +32,7 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
   },
   { page: 'docs/deploy.md', startsWith: 'npm run package', reason: '.ci/run runs it' },
   { page: 'docs/deploy.md', startsWith: 'docker build', reason: 'test/packaging/containers.test.ts runs it' },
+  { page: 'docs/deploy.md', startsWith: 'docker run', reason: 'test/packaging/containers.test.ts runs it' },
   { page: 'docs/registrator.md', startsWith: 'docker run', reason: 'test/e2e/fleet/real-containers.test.ts covers it' },
   { page: 'docs/from-consul.md', startsWith: 'cat > web.tmpl', reason: 'Debian has no consul-template' },
   {

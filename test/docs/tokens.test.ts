@@ -30,7 +30,13 @@ it('the commands on the tokens page create and revoke a token, and enroll, revok
   await followPage('docs/tokens.md', {
     replace: { 'get /config/web/port': 'get /config/web/port 2>&1 || true' },
     steps: {
-      umask: { before: setup },
+      'umask 077\nrosterctl token create deploy-web': { before: setup },
+      // A reader may start at this section, in a shell with the usual umask.
+      'umask 077\nrosterctl token create web': {
+        before: 'umask 022',
+        after: 'ls -l web.token',
+        expectedOutput: /^-rw-------/,
+      },
       'rosterctl token list': {
         expectedOutput: /^NAME +KIND +USER +CREATOR +EXPIRES +LAST USED\ndeploy-web +api +deploy-web +root +in \d+d /,
       },

@@ -50,10 +50,10 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
 
   it('builds and runs as documented', async () => {
     const [, section] = (await readFile(PAGE, 'utf8')).split(/^## Containers$/m);
-    const [, build] = parseCommandBlocks(section!);
+    const [, build, run] = parseCommandBlocks(section!);
     const enter = { commands: `cd ${join(directory, 'checkout')}`, printed: undefined };
     const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: directory };
-    const [, printed] = await runPage([enter, build!], '', { env, timeoutMs: TIMEOUT_MS });
+    const [, , printed] = await runPage([enter, build!, run!], '', { env, timeoutMs: TIMEOUT_MS });
     expect(printed).toContain('is healthy');
     expect(await inspect(engine, 'roster')).toMatchObject({ Config: { User: '10001:10001' } });
     const readImageSize = async (image: string) =>
