@@ -47,7 +47,8 @@ export function Tree({ chosen: selected }: { chosen: Bytes | undefined }): JSX.E
   useEffect(() => {
     if (!levels.value.has('')) void readLevel('');
   }, []);
-  useEffect(scheduleRefresh, [revision.value]);
+  // Independent of rendering, which is deferred while a row is pressed.
+  useEffect(() => revision.subscribe(scheduleRefresh), []);
   useEffect(() => {
     if (selected !== undefined) expandToKey(selected);
   }, [selected]);
