@@ -103,7 +103,9 @@ describe.for(builds)('real requests through %s', CONCURRENT_OPTIONS, ([, build])
       });
     for (const name of ['shop', 'api', 'docs', 'feed', 'wait'])
       await balancer.register(`${name}/good`, [`${name}.test`]);
-    await balancer.register('api/other', ['api.test'], { port: await balancer.listen('api') });
+    // With only two instances, these routes would fail half of their requests, which is the threshold for a finding.
+    for (const name of ['api', 'wait'])
+      await balancer.register(`${name}/other`, [`${name}.test`], { port: await balancer.listen(name) });
     await balancer.register('idle/1', ['idle.test'], { port: await freePort() });
     await balancer.register('cart/gone', ['cart.test/api'], { port: await freePort() });
     await balancer.register('cart/good', ['cart.test/api']);
