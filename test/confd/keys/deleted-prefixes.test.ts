@@ -97,11 +97,11 @@ describe('a renderer whose released prefix is deleted', () => {
     await expectFile('1 2 | new');
     const reason = expect.stringContaining(`all keys under ${PREFIX} were deleted`);
     await expect.poll(() => ctl('config', 'status', PREFIX)).toMatchObject({ code: 2, stdout: reason });
-    expect(await ctl('failing')).toMatchObject({ code: 1, stdout: reason });
+    await expect.poll(() => ctl('failing')).toMatchObject({ code: 1, stdout: reason });
     await publish('--allow-empty');
     await expectFile('| new');
     await expect.poll(async () => (await ctl('config', 'status', PREFIX)).code).toBe(0);
-    expect((await ctl('failing')).code).toBe(0);
+    await expect.poll(async () => (await ctl('failing')).code).toBe(0);
   });
 
   it.each([
