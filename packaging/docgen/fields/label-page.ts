@@ -47,7 +47,7 @@ export function listLabelEntries(): ReferenceEntry[] {
 
 export function formatLabelPage(): GeneratedFile {
   const summary = `Every container label, \`SERVICE_*\` environment variable and Kubernetes annotation that the agent reads.
-For walkthroughs, see [Service discovery with the agent](../registrator.md) and [Kubernetes services](../kubernetes.md).`;
+For walkthroughs, see [Register services with the agent](../registrator.md) and [Kubernetes services](../kubernetes.md).`;
   const modes = Object.entries(ADDRESS_MODE_INSTANCES).map(([mode, unit]) => [formatCode(mode), unit]);
   return formatPage('labels', 'Labels and annotations', summary, [
     '## Containers',
