@@ -145,7 +145,8 @@ describe.skipIf(binary === undefined || etcdctl === undefined)('an etcd data dir
   });
 
   it('is summarized but not modified by a dry run', async () => {
-    const server = await launchEtcd();
+    // etcd 3.4 can save a lease without advancing the database's index, and then rejects the grant when it is replayed.
+    const server = await launchEtcd(['--backend-batch-interval=1h']);
     const client = createClient(server.endpoint);
     const { ID } = await client.leaseGrant(600);
     await client.put('leased', 'value', { lease: ID });
