@@ -36,7 +36,7 @@ import {
   getStableRelease,
   type ReleaseState,
 } from '../../../model/releases/state.ts';
-import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { hasSharedName, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { withFailedRelease } from '../../../model/rollout-status/failed-release.ts';
 import { isCanaryTrack } from '../../../model/rollouts/change.ts';
 import { readPause } from '../../../model/rollouts/operations.ts';
@@ -293,6 +293,11 @@ async function resolveSelector(
     );
   }
   const subscribers = await openReader(context).readSubscribers(state);
+  const shared = subscribers.filter(hasSharedName).map(({ name }) => name);
+  if (shared.length > 0)
+    context.warnOnce(
+      `Warning: several processes share an instance name: ${formatNameList(shared)}\n  A canary treats them as one instance. Give each process its own name.`,
+    );
   const selection = selectCanaries(selector, state.prefix, release, subscribers);
   const names = new Set(selection.names);
   return { selection, canaries: subscribers.filter(({ name }) => names.has(name)) };

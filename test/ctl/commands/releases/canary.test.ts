@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { type Config, connect, type RosterClient } from '../../../../client/index.ts';
+import { formatSubscriberKey } from '../../../../model/releases/report.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, tieredStores } from '../../stores.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
@@ -80,6 +81,18 @@ describe.each(tieredStores)('a canary on %s', (kind, start) => {
     await waitUntilSettled();
     expect(new Set(Object.values(readPoolSizes()))).toEqual(new Set([20]));
     expect(await client.get(`${PREFIX}pool`)).toBe('20');
+  });
+
+  it('warns if processes share a name, even if that keeps a label from matching', async () => {
+    const plan = (selector: string) => publish(PREFIX, 'pool=20', '--canary', selector, '--plan');
+    expect(await plan('1')).toMatchObject({ code: 2, stderr: '' });
+    for (const id of ['first', 'second']) {
+      const report = { runs: 1, labels: {}, process: id, node: 'host' };
+      await client.etcd.put(formatSubscriberKey(PREFIX, 'worker', id), JSON.stringify(report));
+    }
+    const stderr = expect.stringContaining('Warning: several processes share an instance name: worker\n');
+    expect(await plan('1')).toMatchObject({ code: 2, stderr });
+    expect(await plan('zone=c')).toMatchObject({ code: 3, stderr });
   });
 
   it('reports which instance rejected it, and is aborted by republishing the stable release', async () => {
