@@ -90,7 +90,7 @@ export class Markers {
     return this.#writer.sentinelKey;
   }
 
-  /** Runs before the instances are written. */
+  /** Runs before any instance is removed or marked as unusable. */
   async retract(
     desired: DesiredEntries,
     stored: StoredEntries,

@@ -326,9 +326,8 @@ export class Reconciler implements Writer {
     let changes = this.#cursor.advance(desired);
     if (!isComplete) this.#cursor.reset();
     this.#storedKeys.forgetForeignKeys(desired, changes);
-    await this.#markers?.retract(desired, pairs, { isComplete, changes }, this.#callOptions());
     try {
-      await this.#write(desired, isComplete, changes);
+      await this.#apply(desired, isComplete, changes);
     } finally {
       // A conflicting write leads to a verification, which may find differences in any key.
       if (this.#cursor.isReset) changes = undefined;
@@ -383,22 +382,39 @@ export class Reconciler implements Writer {
     }
   }
 
+  /**
+   * Writes the usable instances first. Retracting markers ends holds, and a large change takes several transactions, so
+   * any other order could briefly leave a service without instances.
+   */
+  async #apply(
+    desired: ReadonlyMap<string, LayoutEntry>,
+    isComplete: boolean,
+    passChanges: PreviousValues<LayoutEntry> | undefined,
+  ): Promise<void> {
+    const isAddition = ({ key }: PlannedWrite): boolean => desired.has(key) && isUsable(desired.get(key)!.service);
+    await this.#write(desired, isComplete, passChanges, isAddition).catch((error: unknown) => {
+      if (!hasCode(error, 'NoSpace')) throw error;
+    });
+    const changes = this.#cursor.isReset ? undefined : passChanges;
+    await this.#markers?.retract(desired, this.#storedKeys.pairs, { isComplete, changes }, this.#callOptions());
+    await this.#write(desired, isComplete, changes).catch(async (error: unknown) => {
+      if (hasCode(error, 'NoSpace')) await this.#removeUnusableInstances(desired);
+      throw error;
+    });
+  }
+
   async #write(
     desired: ReadonlyMap<string, LayoutEntry>,
     isComplete: boolean,
-    changes?: PreviousValues<LayoutEntry>,
+    changes: PreviousValues<LayoutEntry> | undefined,
+    isSelected: (write: PlannedWrite) => boolean = () => true,
   ): Promise<void> {
-    try {
-      let writes = this.#plan(desired, isComplete, changes);
-      for (let attempts = 1; !(await this.#transactions.write(writes)); attempts++) {
-        if (attempts === ATTEMPTS_MAX)
-          throw otherError(GrpcStatus.ABORTED, "cannot update this agent's keys: too many conflicting writes");
-        await this.#verify(desired, this.#callOptions());
-        writes = this.#plan(desired, isComplete);
-      }
-    } catch (error) {
-      if (error instanceof RosterError && error.code === 'NoSpace') await this.#removeUnusableInstances(desired);
-      throw error;
+    let writes = this.#plan(desired, isComplete, changes);
+    for (let attempts = 1; !(await this.#transactions.write(writes.filter(isSelected))); attempts++) {
+      if (attempts === ATTEMPTS_MAX)
+        throw otherError(GrpcStatus.ABORTED, "cannot update this agent's keys: too many conflicting writes");
+      await this.#verify(desired, this.#callOptions());
+      writes = this.#plan(desired, isComplete);
     }
   }
 

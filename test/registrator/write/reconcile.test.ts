@@ -152,7 +152,8 @@ describe('Reconciler', () => {
     await setDesired(service('a', 9), service('b', 2));
     const second = await readContents(client, prefix);
     expect(second.pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:9', [`${prefix}/b/h1:b:80`]: '10.0.0.1:2' });
-    expect(second.revision).toBe(before + 2);
+    // Removals have their own transaction.
+    expect(second.revision).toBe(before + 3);
     expect(changes).toEqual([
       'up a 10.0.0.1:1',
       'up b 10.0.0.1:2',

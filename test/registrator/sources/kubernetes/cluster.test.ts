@@ -475,13 +475,20 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     proxy.expireWatch();
     await expect.poll(() => fourth.process.stderr).toContain('410 too old resource version');
     expect(await snapshot(), 'after an expired watch').toEqual(before);
-    await Promise.all([
+    const [, fifth] = await Promise.all([
       rollOut('PUT', `${deployments}/front`, 'v3'),
       expect
         .poll(snapshot)
         .not.toEqual(before)
         .then(() => fourth.process.kill('SIGTERM'))
         .then(() => fixture.startAgent()),
+    ]);
+
+    // The next agent finds that every held instance has been replaced.
+    await fifth.process.kill('SIGTERM');
+    await Promise.all([
+      rollOut('PUT', `${deployments}/front`, 'v4'),
+      fixture.waitForLeaseExpiry().then(() => fixture.startAgent()),
     ]);
 
     const outcomes = await stopTraffic();
