@@ -1,12 +1,13 @@
 /**
  * Runs all health checks and derives each service's state from the results. When a source reports again, unchanged
- * checks keep running and retain their results.
+ * checks keep running and retain their results, and a healthy instance stays healthy until a new check fails.
  */
 import { createHash } from 'node:crypto';
 import type { Check, CheckState, Health } from '../../health-checks/check.ts';
 import { RunningCheck } from '../../health-checks/running-check.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
+import { isUsable } from '../../model/services/catalog.ts';
 import type { AgentService } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 
@@ -54,13 +55,20 @@ export class HealthMonitor {
   set(name: string, services: readonly AgentService[], complete = true): void {
     const group = this.#groups.get(name) ?? createGroup();
     const activeKeys = new Set<string>();
+    let healthy: Set<string> | undefined;
+    const start = (service: AgentService, check: Check, id: string | undefined): RunningCheck => {
+      healthy ??= new Set(group.reportedServices.filter(isUsable).map(toInstanceKey));
+      // The API's checks follow Consul's rules for inheriting a status.
+      const initiallyUp = check.probe.inheritedHealth === undefined && healthy.has(toInstanceKey(service));
+      return this.#start(name, service, initiallyUp ? { ...check, initiallyUp } : check, id);
+    };
     group.checksBySavedId = new Map();
     group.checksByService = services.map((service) =>
       (service.checks ?? []).map((check) => {
         const key = toCheckKey(service, check);
         activeKeys.add(key);
         const id = this.#stateStore && computeSavedId(name, service, key);
-        const running = group.checks.get(key) ?? this.#start(name, service, check, id);
+        const running = group.checks.get(key) ?? start(service, check, id);
         if (id !== undefined) group.checksBySavedId.set(id, running);
         group.checks.set(key, running);
         return running;
@@ -185,6 +193,10 @@ function createGroup(): Group {
     checksByService: [],
     reportedServices: [],
   };
+}
+
+function toInstanceKey({ name, id, ip, port }: AgentService): string {
+  return JSON.stringify([name, id, ip, port]);
 }
 
 function toCheckKey({ name, id }: AgentService, check: Check): string {

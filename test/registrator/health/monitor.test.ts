@@ -44,6 +44,47 @@ describe('HealthMonitor', () => {
     expect(log.reasons).toEqual([expect.stringMatching(/ECONNREFUSED/)]);
   });
 
+  describe('when a check is added or edited', () => {
+    const base = { id: 'a', name: 'db', ip: '127.0.0.1', port: 1, protocol: 'tcp', state: 'up' } as const;
+    const pass = async () => {};
+    const fail = () => Promise.reject(new Error('no'));
+    const check = (text: string, run = pass, extra = {}): Check => ({
+      ...CHECK_DEFAULTS,
+      probe: { text, run, ...extra },
+      graceMs: 0,
+      fall: 1,
+    });
+
+    /** Resolves with the states that are reported from the change until the first result. */
+    async function change(before: Partial<AgentService>, after: Partial<AgentService>): Promise<string[]> {
+      const states: string[] = [];
+      monitor = new HealthMonitor((_group, [service]) => void states.push(service!.state), createRecordingLog());
+      for (const fields of [before, after]) {
+        states.length = 0;
+        monitor.set('group', [{ ...base, tags: [], attrs: {}, origin: 'test', ...fields }]);
+        await monitor.waitForInitialResults();
+      }
+      return states;
+    }
+
+    it.each([[[]], [[check('old')]]])('keeps a healthy instance up until the new check fails', async (checks) => {
+      expect(await change({ checks }, { checks: [check('new')] })).toEqual(['up']);
+      monitor.close();
+      expect(await change({ checks }, { checks: [check('new', fail)] })).toEqual(['up', 'failing']);
+    });
+
+    it.each<[string, Partial<AgentService>, Partial<AgentService>]>([
+      ['was unhealthy', { checks: [check('old', fail)] }, {}],
+      ['was stopping', { state: 'draining' }, {}],
+      ['has a new address', {}, { ip: '127.0.0.2' }],
+      ['has a new port', {}, { port: 2 }],
+      ['has a new ID', {}, { id: 'b' }],
+      ['is managed by the API', {}, { checks: [check('new', pass, { inheritedHealth: () => undefined })] }],
+    ])('waits for the check to pass if the instance %s', async (_, before, after) => {
+      expect(await change(before, { checks: [check('new')], ...after })).toEqual(['starting', 'up']);
+    });
+  });
+
   it('re-evaluates a service only when one of its own checks changes', async () => {
     const count = 300;
     let serializations = 0;
