@@ -393,7 +393,8 @@ export class Reconciler implements Writer {
   ): Promise<void> {
     const isAddition = ({ key }: PlannedWrite): boolean => desired.has(key) && isUsable(desired.get(key)!.service);
     await this.#write(desired, isComplete, passChanges, isAddition).catch((error: unknown) => {
-      if (!hasCode(error, 'NoSpace')) throw error;
+      // The markers must be retracted anyway. The second write then fails in the same way.
+      if (!hasCode(error, 'NoSpace') && !isDenial(error)) throw error;
     });
     const changes = this.#cursor.isReset ? undefined : passChanges;
     await this.#markers?.retract(desired, this.#storedKeys.pairs, { isComplete, changes }, this.#callOptions());

@@ -24,7 +24,6 @@ import { createApiSources } from '../../../registrator/sources/api/sources.ts';
 import { toBatches } from '../../../registrator/write/plan.ts';
 import { SCANNED_KEYS_MAX } from '../../../registrator/write/previous-run.ts';
 import { readMetric } from '../../support/metrics.ts';
-import { SOAK_ONLY } from '../../support/tier.ts';
 import { startScopedStore } from '../scoped-store.ts';
 import { createRecordingLog, type RunningStore, readContents, recordEvents, startRelay, startStore } from '../store.ts';
 
@@ -325,7 +324,7 @@ describe('a service without permission', () => {
       await expect.poll(() => list(root, `${prefix}web/`)).toEqual(['h1:web:81']);
   });
 
-  it('does not block other services if it is deleted before the agent notices the revocation', SOAK_ONLY, async () => {
+  it('does not block other services if it is deleted before the agent notices the revocation', async () => {
     const { root, ctl, connection } = await startScopedStore();
     await ctl('role add db');
     await ctl('role grant-permission db readwrite / --prefix');
