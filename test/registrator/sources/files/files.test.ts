@@ -130,6 +130,16 @@ describe('FileSource', () => {
     expect(reports.every(({ services }) => services.length === 1)).toBe(true);
   });
 
+  it('reads a new file before it removes an old one, even if the new one looks incomplete', async () => {
+    await writeFile(join(directory, 'a.toml'), service(1));
+    start();
+    await waitForPorts('a.toml', 1);
+    await writeFile(join(directory, 'b.toml'), service(2).trimEnd());
+    await rm(join(directory, 'a.toml'));
+    await waitForPorts('a.toml');
+    expect(reports.map(({ services }) => services.map(({ port }) => port))).toEqual([[1], [2], []]);
+  });
+
   it('reports an incrementally written file only once it is complete', async () => {
     start();
     await eventually('ready', () => isReady);
