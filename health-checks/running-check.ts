@@ -172,7 +172,8 @@ export class RunningCheck {
     const { probe, graceMs } = this.#check;
     if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
-    const shouldCount = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
+    const isServing = this.#hasPassed || (isReported && this.health === 'up');
+    const shouldCount = isServing || performance.now() - this.#startedMs >= graceMs;
     if (shouldCount && this.#healthTracker.record(reason === '', isReported)) {
       const check = probe.title ?? probe.text;
       this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };

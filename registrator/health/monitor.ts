@@ -60,7 +60,7 @@ export class HealthMonitor {
       healthy ??= new Set(group.reportedServices.filter(isUsable).map(toInstanceKey));
       // The API's checks follow Consul's rules for inheriting a status.
       const initiallyUp = check.probe.inheritedHealth === undefined && healthy.has(toInstanceKey(service));
-      return this.#start(name, service, initiallyUp ? { ...check, initiallyUp } : check, id);
+      return this.#start(name, service, initiallyUp ? { ...check, initiallyUp, graceMs: 0 } : check, id);
     };
     group.checksBySavedId = new Map();
     group.checksByService = services.map((service) =>

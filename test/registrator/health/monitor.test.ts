@@ -1,6 +1,6 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CHECK_DEFAULTS, type Check } from '../../../health-checks/check.ts';
+import { CHECK_DEFAULTS, type Check, ReportedFailure } from '../../../health-checks/check.ts';
 import { tcpProbe } from '../../../health-checks/probes.ts';
 import { resolveAnyAddress } from '../../../health-checks/resolver.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
@@ -70,7 +70,15 @@ describe('HealthMonitor', () => {
     it.each([[[]], [[check('old')]]])('keeps a healthy instance up until the new check fails', async (checks) => {
       expect(await change({ checks }, { checks: [check('new')] })).toEqual(['up']);
       monitor.close();
-      expect(await change({ checks }, { checks: [check('new', fail)] })).toEqual(['up', 'failing']);
+      // The instance is already running, so it needs no grace period.
+      const failing = { ...check('new', fail), graceMs: 3_600_000 };
+      expect(await change({ checks }, { checks: [failing] })).toEqual(['up', 'failing']);
+    });
+
+    it('applies a reported failure to an initially healthy instance during its grace period', async () => {
+      const reported = check('new', () => Promise.reject(new ReportedFailure('no')));
+      const checks = [{ ...reported, initiallyUp: true, graceMs: 3_600_000 }];
+      expect(await change({ state: 'draining' }, { checks })).toEqual(['up', 'failing']);
     });
 
     it.each<[string, Partial<AgentService>, Partial<AgentService>]>([
