@@ -168,7 +168,7 @@ function mergeParts(a: SubscriberPart, b: SubscriberPart): SubscriberPart {
 /** Whether several processes report under the subscriber's name. Only a configuration's own reports identify a process. */
 export function hasSharedName({ reporters }: Subscriber): boolean {
   const scoped = reporters.filter(({ key }) => key.startsWith(SUBSCRIBERS_PREFIX));
-  return scoped.some(({ process }) => process !== scoped[0]!.process);
+  return new Set(scoped.map(({ process }) => process)).size > 1;
 }
 
 /** A subscriber can run the right release and still reject drift in the keys. */
