@@ -120,11 +120,14 @@ describe('roster dev', () => {
     expect(readFileSync(file!, 'utf8')).not.toContain('web-2');
     runNext();
     await expect.poll(() => readFileSync(file!, 'utf8')).toContain('web-2');
-    // Stop web-1.
+    // Stop web-1. On a stalled host, it may have been unhealthy before.
+    const start = output().length;
     runNext();
-    await says(
-      /instance unhealthy +web\/web-1 at 127\.0\.0\.1:\d+, tags: blue[\s\S]*upstream web \{\n\s+\| {3}server 127\.0\.0\.1:\d+ .*; # web-2\n.* backup;\n\s+\| \}/,
-    );
+    await expect
+      .poll(() => output().slice(start))
+      .toMatch(
+        /instance unhealthy +web\/web-1 at 127\.0\.0\.1:\d+, tags: blue[\s\S]*upstream web \{\n\s+\| {3}server 127\.0\.0\.1:\d+ .*; # web-2\n.* backup;\n\s+\| \}/,
+      );
     expect(runNext()).toMatch(/upstream web \{\n {2}server 127\.0\.0\.1:\d+ .*; # web-2\n.* backup;\n\}/);
     expect(JSON.parse(runNext())).toMatchObject([{ Service: { ID: 'web-2' } }]);
     expect(runNext()).toMatch(/^(?:hello world, this is greeter-[12]\n){6}$/);
