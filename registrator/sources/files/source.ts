@@ -190,13 +190,14 @@ export class FileSource implements Source {
   }
 
   async #read(names: readonly string[], isForced: boolean): Promise<void> {
+    const startMs = Date.now();
     let settled = true;
     const ip = this.#options.ip();
     for (const name of names) settled = (await this.#scanFile(name, ip, isForced)) && settled;
-    // A file that has not been read yet may replace a missing one.
-    const missingMs = settled ? SETTLE_MS : INCOMPLETE_FILE_GRACE_MS;
+    // An unread file may replace a missing one. If it was written first, its grace period ends first.
+    const cutoffMs = startMs - (settled ? SETTLE_MS : INCOMPLETE_FILE_GRACE_MS);
     for (const [name, file] of this.#files) {
-      if (!names.includes(name)) settled = this.#handleMissingFile(name, file, isForced, missingMs) && settled;
+      if (!names.includes(name)) settled = this.#handleMissingFile(name, file, isForced, cutoffMs) && settled;
     }
     if (this.#scanTask.isClosed) return;
     // A service and its checks can be in different files, so Consul's files are applied together.
@@ -401,9 +402,9 @@ export class FileSource implements Source {
   }
 
   /** Removes the services of a missing file. Returns false while the file may still be replaced. */
-  #handleMissingFile(name: string, file: KnownFile, isForced: boolean, missingMs = SETTLE_MS): boolean {
+  #handleMissingFile(name: string, file: KnownFile, isForced: boolean, cutoffMs = Date.now() - SETTLE_MS): boolean {
     file.missingSinceMs ??= Date.now();
-    if (!isForced && Date.now() - file.missingSinceMs < missingMs) return false;
+    if (!isForced && file.missingSinceMs > cutoffMs) return false;
     this.#files.delete(name);
     this.#isSaved = false;
     this.#isDirty ||= file.consul !== undefined;
