@@ -58,7 +58,7 @@ export class HealthMonitor {
     let healthy: Set<string> | undefined;
     const start = (service: AgentService, check: Check, id: string | undefined): RunningCheck => {
       healthy ??= new Set(group.reportedServices.filter(isUsable).map(toInstanceKey));
-      // The API's checks follow Consul's rules for inheriting a status.
+      // The API's checks have their own rules for inheriting a status.
       const initiallyUp = check.probe.inheritedHealth === undefined && healthy.has(toInstanceKey(service));
       return this.#start(name, service, initiallyUp ? { ...check, initiallyUp, graceMs: 0 } : check, id);
     };
