@@ -11,6 +11,7 @@ import { selectPart } from './test/support/runner/soak-parts.ts';
 import { listTests } from './test/support/runner/test-files.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
 import { byTier, readTier } from './test/support/tier.ts';
+import { TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './test/support/timeouts.ts';
 
 // Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
 delete process.env.NODE_EXTRA_CA_CERTS;
@@ -29,10 +30,11 @@ const soakPart = process.env.ROSTER_SOAK_PART;
 const selectedTests = selectPart(listTests(), soakPart);
 const selectAmong = (files: readonly string[]) => files.filter((file) => selectedTests.includes(file));
 const cores = availableParallelism();
-const buildTimeouts = (ms: number) => {
-  const limit = byTier({ ci: ms, soak: 30 * ms });
-  return { testTimeout: limit, hookTimeout: limit };
-};
+const buildTimeouts = (testMs: number, waitMs: number) => ({
+  testTimeout: testMs,
+  hookTimeout: testMs,
+  expect: { poll: { timeout: waitMs } },
+});
 
 export default defineConfig({
   plugins: [trackAwaits()],
@@ -50,7 +52,7 @@ export default defineConfig({
           // Not for the slow tests: uncollected buffers make it more expensive to spawn a process.
           execArgv: HEAP_FLAGS,
           maxWorkers: Math.min(cores + 1, 8),
-          ...buildTimeouts(60_000),
+          ...byTier({ ci: buildTimeouts(60_000, 45_000), soak: buildTimeouts(1_800_000, 450_000) }),
         },
       },
       {
@@ -62,7 +64,7 @@ export default defineConfig({
           // These tests spend more than half of their time waiting for processes and timers.
           maxWorkers: Math.min(2 * cores + 1, 8),
           sequence: { groupOrder: 1 },
-          ...buildTimeouts(120_000),
+          ...buildTimeouts(TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS),
         },
       },
     ],
@@ -74,8 +76,6 @@ export default defineConfig({
     // Test files share a process because reloading the modules takes longer than most tests.
     isolate: false,
     server: { deps: { external: NATIVE_SOURCES } },
-    // Soak tests wait for ten times as much work.
-    expect: { poll: { timeout: byTier({ ci: 45_000, soak: 450_000 }) } },
     reporters: ['default', './test/support/runner/reporter.ts'],
   },
 });

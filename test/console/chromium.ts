@@ -1,5 +1,7 @@
 /** Launches Debian's Chromium through Playwright. */
+
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 
 export async function startChromium(executablePath: string): Promise<Browser> {
   // The tests may run as root in a container, where the sandbox cannot start.
@@ -14,7 +16,7 @@ export interface Tab {
 
 export async function openTab(browser: Browser, url: string, options: BrowserContextOptions = {}): Promise<Tab> {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, locale: 'en-GB', ...options });
-  context.setDefaultTimeout(60_000);
+  context.setDefaultTimeout(WAIT_TIMEOUT_MS);
   const page = await context.newPage();
   const faults: string[] = [];
   page.on('console', (message) => {

@@ -3,6 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { startChromium } from './chromium.ts';
 
 /** When multiple users share a browser, none of them can see another's data. */
@@ -30,7 +31,7 @@ describe.skipIf(chromiumPath === undefined)('users sharing a browser', () => {
     await member.ok('/etcdserverpb.KV/Put', { key: '/secret/a', value: Buffer.from('SECRET') });
     await member.ok(`${AUTH}AuthEnable`);
     context = await browser.newContext({ locale: 'en-GB' });
-    context.setDefaultTimeout(60_000);
+    context.setDefaultTimeout(WAIT_TIMEOUT_MS);
   }
 
   async function open(hash: string): Promise<Page> {

@@ -27,7 +27,6 @@ cd ..`;
   const put = (key: string) =>
     `${formatWaitLoop(`${CTL_FIRST_MEMBER} endpoint health`)}\n${CTL_FIRST_MEMBER} put ${key} blue > /dev/null`;
   await followPage('docs/etcd-directory.md', {
-    timeoutMs: 500_000,
     replace: { '/etc/default/etcd': './etcd.env', '/var/lib/etcd/': './etcd-', ...addresses },
     steps: {
       [`${CTL_FIRST_MEMBER} put`]: {

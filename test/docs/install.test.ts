@@ -13,7 +13,7 @@ import { allocateMemberPorts, followPage, formatWaitLoop, readExampleApplication
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Compilation takes several times longer next to other tests. */
-const TIMEOUT_MS = 400_000;
+const TIMEOUT_MS = 1_200_000;
 /** Extra time for the test, so that the page times out first and the error shows how far it got. */
 const TIMEOUT_MARGIN_MS = 30_000;
 
@@ -30,7 +30,7 @@ const buildNpmEnv = () => ({
   ...NPM_OFFLINE_ENV,
 });
 
-it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOUT_MARGIN_MS }, async (context) => {
+it('every command on the install page works', { timeout: TIMEOUT_MS + TIMEOUT_MARGIN_MS }, async (context) => {
   requireDownload(context, 'npm');
   // The page fetches the repository four times, and its history would take half a minute to pack.
   const origin = join(prefix, 'roster.git');
@@ -44,7 +44,7 @@ it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + TIMEOU
       GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
     },
     skipInstall: true,
-    timeoutMs: 3 * TIMEOUT_MS,
+    timeoutMs: TIMEOUT_MS,
     // Copy an up-to-date `dist` into the clone. The installation from Git still compiles the package.
     replace: { 'cd roster\nnpm ci': `cd roster\ncp -r ${ROOT}dist .\nnpm ci` },
     steps: {

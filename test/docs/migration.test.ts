@@ -32,7 +32,6 @@ ${startEtcd('/var/lib/etcd/default')}
 ${MIGRATE}
 ${CTL_SECONDARY} get color --print-value-only; stop_others`;
   await followPage('docs/migration.md', {
-    timeoutMs: 500_000,
     replace: {
       '/etc/default/etcd': './etcd.env',
       '/var/lib/etcd/': 'etcd-',

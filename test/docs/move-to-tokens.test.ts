@@ -1,4 +1,5 @@
 /** Sets up a cluster with the production guide of 0.3.0, then upgrades it and moves it to tokens under load. */
+
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,11 +14,12 @@ import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { RELEASED_COMMITS } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { readPage } from './pages.ts';
 import { readRunbook, runInSession } from './runbook.ts';
 
 const COMMIT = RELEASED_COMMITS['0.3.0'];
-const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 const MEMBERS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
 const HOST_BY_ROLE = { agent: AGENT, backup: AGENT, renderer: PROXY };

@@ -8,10 +8,11 @@ import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import { freePort } from '../support/ports.ts';
 import { MEMBER_NODE_FLAGS, rosterctlMain, rosterMain } from '../support/roster.ts';
+import { TEST_TIMEOUT_MS } from '../support/timeouts.ts';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Timeout for a whole page. It is shorter than the test timeout so that the error shows how far the page got. */
-const TIMEOUT_MS = 110_000;
+const TIMEOUT_MS = TEST_TIMEOUT_MS - 30_000;
 
 /** A shell function that repeats `doctor` while it warns about slow reads, which only reflect the load of the other tests. */
 const RETRY_SLOW_DOCTOR = `retry_slow_doctor() {

@@ -10,11 +10,12 @@ import { findDownload } from '../support/offline.ts';
 import { type Pebble, startPebble } from '../support/pebble.ts';
 import { findPeer, requirePeers } from '../support/peers.ts';
 import { SOAK_ONLY } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { readPage } from './pages.ts';
 import { readRunbook, runInSession } from './runbook.ts';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const POLL_OPTIONS = { timeout: 60_000, interval: 250 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 250 };
 const MEMBERS = { a: '10.0.0.1', b: '10.0.0.2', c: '10.0.0.3' };
 const ADDRESSES = Object.values(MEMBERS);
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
@@ -48,7 +49,7 @@ const pebbleProgram = canRun ? findPeer('pebble') : undefined;
 const root = pebbleProgram ? findDownload('debianRoot') : undefined;
 
 // Each test builds on the state left by the previous one.
-describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000 }, () => {
+describe.skipIf(root === undefined)('the production guide on five Debian hosts', () => {
   let directory = '';
   let hosts: DebianHosts;
   let pebble: Pebble;

@@ -56,7 +56,7 @@ it('the link check reports missing pages, anchors and images, and links outside 
   expect(() => checkLinks(directory, BASE)).toThrow(`fix them in the Markdown:${lines.join('')}`);
 });
 
-describe.skipIf(chromium === undefined || vitepress === undefined)('the site', { timeout: 300_000 }, () => {
+describe.skipIf(chromium === undefined || vitepress === undefined)('the site', () => {
   let directory: string | undefined;
   let server: Server | undefined;
   let browser: Browser | undefined;

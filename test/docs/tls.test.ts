@@ -18,7 +18,6 @@ const READ_AS_ALICE = 'ETCDCTL_CERT=tls/alice/cert.pem ETCDCTL_KEY=tls/alice/key
 it('the commands on the TLS page set up a member that accepts only its own clients', async (context) => {
   requirePeers(context, 'curl');
   await followPage('docs/tls.md', {
-    timeoutMs: 200_000,
     replace: { '127.0.0.1:2379': `127.0.0.1:${await freePort()}`, '127.0.0.1:2380': `127.0.0.1:${await freePort()}` },
     steps: {
       'roster tls ca': { expectedOutput: /^wrote tls\/root, valid until/m },

@@ -5,8 +5,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { freePort } from '../support/ports.ts';
 import { createRosterServer, rosterMain, startCluster, startRoster } from '../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 
-const WAIT_OPTIONS = { timeout: 60_000 };
+const WAIT_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const NOBODY_UID = 65534;
 
 interface Member {

@@ -6,12 +6,13 @@ import { issueCertificate } from '../../server/transport/tls/issue.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { byTier, TIER } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { installOffline, packArchive } from './archive.ts';
 import { BootedSystemd } from './booted.ts';
 import { copyInstallation } from './checkout.ts';
 import { SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const PROXIES_TIMEOUT = { timeout: byTier({ ci: 300_000, soak: 3_600_000 }) };
 const CTL = `${process.execPath} /opt/program/project/node_modules/rosterd/dist/ctl/main.js`;
 const KEY_FLAG = '--secret-key-file /etc/roster/lb.key';

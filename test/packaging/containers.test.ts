@@ -13,6 +13,7 @@ import { findExecutable, releaseDir } from '../support/executable.ts';
 import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { findPeer, requirePeers } from '../support/peers.ts';
 import { SOAK_ONLY } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { copyCheckout } from './checkout.ts';
 import { findVolumePath, inspect, NETWORK, startServices, toContainerName } from './compose.ts';
 import { importBaseImage } from './image.ts';
@@ -26,10 +27,9 @@ const [dockerd, docker, busybox] = [findPeer('dockerd'), findPeer('docker'), fin
 const executable = findExecutable();
 const canRun = [dockerd, docker, busybox, executable].every((found) => found !== undefined);
 const MEGABYTE = 1e6;
-const POLL_OPTIONS = { timeout: 120_000 };
-const TIMEOUT_MS = 300_000;
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
-describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container image', { timeout: TIMEOUT_MS }, () => {
+describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container image', () => {
   let engine: RunningDocker;
   let directory = '';
   beforeAll(async () => {
@@ -42,7 +42,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
     await cp(dirname(DOCKERFILE), join(directory, 'checkout/packaging/docker'), { recursive: true });
     // The docs assume that the executable was built on linux-x64, the most common platform.
     await cp(releaseDir, join(directory, 'checkout/release/linux-x64'), { recursive: true });
-  }, TIMEOUT_MS);
+  });
   afterAll(async () => {
     await engine?.stop();
     await rm(directory, { recursive: true, force: true });
@@ -53,7 +53,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
     const [, build, run] = parseCommandBlocks(section!);
     const enter = { commands: `cd ${join(directory, 'checkout')}`, printed: undefined };
     const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: directory };
-    const [, , printed] = await runPage([enter, build!, run!], '', { env, timeoutMs: TIMEOUT_MS });
+    const [, , printed] = await runPage([enter, build!, run!], '', { env });
     expect(printed).toContain('is healthy');
     expect(await inspect(engine, 'roster')).toMatchObject({ Config: { User: '10001:10001' } });
     const readImageSize = async (image: string) =>
@@ -78,7 +78,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
       npm_config_ignore_scripts: 'true',
     };
     const commands = `cd ${join(directory, 'checkout')}\n${build}\n${use}`;
-    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: TIMEOUT_MS });
+    const [printed] = await runPage([{ commands, printed: undefined }], '', { env });
     expect(printed).toContain('rosterctl version: ');
   });
 
@@ -88,7 +88,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
     const use = "docker run --rm --read-only --entrypoint sh roster-shell -c 'rosterctl version'";
     const env = { DOCKER_HOST: engine.host, DOCKER_BUILDKIT: '0', HOME: directory };
     const commands = `cd ${join(directory, 'checkout')}\n${build}\n${use}`;
-    const [printed] = await runPage([{ commands, printed: undefined }], '', { env, timeoutMs: TIMEOUT_MS });
+    const [printed] = await runPage([{ commands, printed: undefined }], '', { env });
     expect(printed).toContain('rosterctl version: ');
   });
 

@@ -7,11 +7,12 @@ import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BootedSystemd } from './booted.ts';
 import { resolveDebianPackagePath } from './debian-package.ts';
 import { findMissingDocumentation } from './documentation.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
 const canRun = findExecutable() !== undefined && BootedSystemd.findSkipReason() === undefined;
 const root = canRun ? findDownload('debianRoot') : undefined;

@@ -11,12 +11,13 @@ import { TestProcess } from '../e2e/discovery/harness.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BareRoot } from './bare-root.ts';
 import { findMissingDocumentation } from './documentation.ts';
 import { fetchStatus } from './roster-command.ts';
 import { formatLicenseTitle, formatPackageName, readLicenseTitles, readSbom } from './sbom.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const executable = findExecutable();
 
 /** Starts a web server that responds with `name`. */

@@ -1,4 +1,5 @@
 /** Stored certificates with Debian's proxies, under their own units and users. */
+
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,13 +10,14 @@ import { findExecutable } from '../support/executable.ts';
 import { startPebble } from '../support/pebble.ts';
 import { requirePeers } from '../support/peers.ts';
 import { TIER } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BootedSystemd } from './booted.ts';
 import { DebianHosts, TEST_ADDRESS } from './debian-hosts.ts';
 
 const ADDRESS = '10.0.0.1';
 const [IMPORTED, ORDERED] = ['shop.example.net', 'shop.example.com'];
 const LIFETIME_SECONDS = 90;
-const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 const KEY_FLAG = '--secret-key-file /root/lb.key';
 
 /** The application is the web server from examples/certbot. */

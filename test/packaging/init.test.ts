@@ -9,9 +9,10 @@ import type { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { fetchStatus, startRosterCommand } from './roster-command.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
 describe('roster init', () => {
   let directory = '';

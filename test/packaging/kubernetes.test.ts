@@ -12,10 +12,11 @@ import { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { SOAK_ONLY } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { type Container, findManifest, KUBERNETES_DIRECTORY, readManifests } from './manifests.ts';
 import { fetchStatus, startRosterCommand } from './roster-command.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const TSC = join(MODULES, 'typescript/bin/tsc');
 

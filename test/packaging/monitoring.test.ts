@@ -9,10 +9,11 @@ import type { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { startRosterCommand } from './roster-command.ts';
 
 const MONITORING_DIRECTORY = fileURLToPath(new URL('../../packaging/monitoring/', import.meta.url));
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
 describe('alert rules and dashboard', () => {
   const actors: TestProcess[] = [];

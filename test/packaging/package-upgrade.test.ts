@@ -1,4 +1,5 @@
 /** Upgrades the package under load on three systemd hosts, each running a member, an agent, a renderer and nginx. */
+
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
@@ -8,13 +9,14 @@ import { findExecutable } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { RELEASED_VERSIONS } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BootedSystemd } from './booted.ts';
 import { buildPackages } from './old-package.ts';
 import { UNITS } from './units.ts';
 
 /** 0.1.0 had no Debian package. */
 const PREVIOUS_VERSIONS = RELEASED_VERSIONS.filter(({ version }) => version !== '0.1.0');
-const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 const LONG_TIMEOUT = { timeout: 1_200_000 };
 const HOSTS = [1, 2, 3];
 const CTL = 'rosterctl --user root:pw --command-timeout 30s';

@@ -1,4 +1,5 @@
 /** Upgrades and downgrades the package under load, on hosts where 0.4.0 set up nginx with a copy of its template. */
+
 import { expect, it, onTestFinished } from 'vitest';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { hasCommit } from '../e2e/cluster/releases.ts';
@@ -6,12 +7,13 @@ import { findExecutable } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { RELEASED_COMMITS } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BootedSystemd } from './booted.ts';
 import { buildPackages } from './old-package.ts';
 
 const OLD_VERSION = '0.4.0';
 const COMMIT = RELEASED_COMMITS[OLD_VERSION];
-const POLL_OPTIONS = { timeout: 120_000, interval: 250 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 250 };
 const CURL = 'curl --silent --max-time 30';
 const TEMPLATE = '/etc/confd/templates/routes.tmpl';
 const INIT = 'roster init renderer --proxy nginx';

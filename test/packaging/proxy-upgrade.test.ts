@@ -1,4 +1,5 @@
 /** Runs what `roster init renderer --proxy` writes with the distribution's proxies, across an upgrade and a downgrade. */
+
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { PROXY_NAMES } from '../../confd/proxies/proxies.ts';
@@ -6,6 +7,7 @@ import { PUBLISHED_PREFIX, parsePublishedTemplate } from '../../model/renderer-r
 import { buildVersion, hasCommit, type VersionBuild } from '../e2e/cluster/releases.ts';
 import { requirePeers } from '../support/peers.ts';
 import { RELEASED_COMMITS } from '../support/released-versions.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BootedSystemd } from './booted.ts';
 import { copyInstallation } from './checkout.ts';
 
@@ -15,7 +17,7 @@ const OLD = `${process.execPath} /opt/program/dist/server/main.js`;
 const NEW = `${process.execPath} /opt/program/new/node_modules/rosterd/dist/server/main.js`;
 const CURL = 'curl --silent --max-time 10';
 const STORE = 'http://127.0.0.1:2379';
-const POLL_OPTIONS = { timeout: 60_000, interval: 100 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 100 };
 
 /** The comment is in Latin-1. */
 const RHEL_MAIN_FILE = String.raw`# caf\351\npid /run/nginx.pid; events {}
@@ -32,7 +34,7 @@ describe.skipIf(BootedSystemd.findSkipReason() !== undefined || !hasCommit(COMMI
     await vi.waitUntil(async () => /running|degraded/.test(await readState()), POLL_OPTIONS);
     await host.run(`systemd-run --unit store ${NEW} serve --data-dir /run/store`);
     await vi.waitFor(() => host.run(`${CURL} --fail ${STORE}/health`), POLL_OPTIONS);
-  }, 240_000);
+  });
   afterAll(async () => {
     await host?.stop();
     build?.remove();

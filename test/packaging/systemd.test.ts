@@ -6,11 +6,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { TestProcess } from '../e2e/discovery/harness.ts';
 import { requirePeers } from '../support/peers.ts';
 import { rosterctlMain } from '../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { PortMap } from './port-map.ts';
 import { fetchStatus, startRosterCommand } from './roster-command.ts';
 import { readUnitCommand, SYSTEMD_DIRECTORY, UNITS } from './units.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 /** Maximum `systemd-analyze security` exposure score, on a scale from 0 (safe) to 10. */
 const EXPOSURE_MAX = { roster: 2, 'roster-registrator': 2, 'roster-confd': 5 };
 

@@ -1,4 +1,5 @@
 /** Member processes with TLS, authentication and optional client certificates, as hosts with join tokens need them. */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,8 +9,9 @@ import { type Outcome, rosterctl } from '../ctl/run-ctl.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { freePort } from './ports.ts';
 import { MEMBER_NODE_FLAGS, rosterMain } from './roster.ts';
+import { WAIT_TIMEOUT_MS } from './timeouts.ts';
 
-export const PATIENCE = { timeout: 60_000, interval: 50 };
+export const PATIENCE = { timeout: WAIT_TIMEOUT_MS, interval: 50 };
 
 interface Member {
   readonly name: string;

@@ -26,7 +26,7 @@ let joinFile: string;
 beforeAll(async () => {
   await cluster.start(1);
   joinFile = await cluster.createJoinFile('web');
-}, 120_000);
+});
 afterAll(() => cluster.stop());
 
 function startHost(node: string, options: Partial<JoinOptions> = {}, fallback?: MemberFallback) {

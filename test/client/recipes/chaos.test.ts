@@ -65,9 +65,7 @@ function replaceWorker(child: ChildProcess, restart: () => void): void {
 }
 
 describe('under pauses and kills', () => {
-  it('a lock with fencing tokens prevents two holders from updating a register concurrently', {
-    timeout: TIMEOUT_MS,
-  }, async () => {
+  it('a lock with fencing tokens prevents two holders from updating a register concurrently', async () => {
     const register = { value: 0, token: 0 };
     const written: number[] = [];
     let refused = 0;
@@ -117,7 +115,7 @@ describe('under pauses and kills', () => {
     expect({ doubleHoldersAccepted: duplicates }).toEqual({ doubleHoldersAccepted: 0 });
   });
 
-  it('a work queue never loses an item or completes one twice', { timeout: TIMEOUT_MS }, async () => {
+  it('a work queue never loses an item or completes one twice', async () => {
     const queue = new WorkQueue(client, 'chaos/queue');
     const items = Array.from({ length: ITEM_COUNT }, (_, i) => `item ${i}`);
     for (let i = 0; i < ITEM_COUNT; i += 50) await Promise.all(items.slice(i, i + 50).map((item) => queue.put(item)));

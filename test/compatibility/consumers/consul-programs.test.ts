@@ -1,4 +1,5 @@
 /** Runs unmodified Consul clients that watch services and keys or share a lock. Debian packages none of them. */
+
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -13,8 +14,9 @@ import { startApiAgent } from '../../registrator/serve/api/agent.ts';
 import { type RunningStore, startStore } from '../../registrator/store.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
-const LONG_TIMEOUT = { timeout: 60_000 };
+const LONG_TIMEOUT = { timeout: WAIT_TIMEOUT_MS };
 
 let store: RunningStore;
 let agent: Awaited<ReturnType<typeof startApiAgent>>;

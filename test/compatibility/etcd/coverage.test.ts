@@ -255,7 +255,7 @@ describe.skipIf(etcd === undefined)('compared with etcd', () => {
     ).toEqual([]);
     const unused = COVERAGE_DIFFERENCES.filter(({ name }) => !used.has(name)).map(({ name }) => name);
     expect(unused, 'differences that explain nothing').toEqual([]);
-  }, 300_000);
+  });
 });
 
 /** Sorts object keys recursively because JSON field order is insignificant. */

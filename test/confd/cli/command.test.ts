@@ -12,7 +12,7 @@ import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { startDns } from '../../support/dns.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 
-describe('roster confd', { timeout: 60_000 }, () => {
+describe('roster confd', () => {
   const pollOptions = { timeout: 30_000 };
   let directory: string;
   const target = (name = 'x') => join(directory, 'out', name);
@@ -66,7 +66,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
       await post('role/add', { name: 'root' });
       await post('user/grant', { user: 'root', role: 'root' });
       await post('enable', {});
-    }, 60_000);
+    });
     afterAll(async () => {
       await store?.stop();
       await dns?.stop();

@@ -11,9 +11,10 @@ import { silentLogger } from '../../../lib/log/log.ts';
 import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
-describe('operating the renderer', { timeout: 90_000 }, () => {
-  const pollOptions = { timeout: 60_000 };
+describe('operating the renderer', () => {
+  const pollOptions = { timeout: WAIT_TIMEOUT_MS };
   let directory: string;
   let values: string;
   const target = (name: string) => join(directory, 'out', name);

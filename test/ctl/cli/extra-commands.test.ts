@@ -266,9 +266,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect((await leading).code).toBe(0);
   });
 
-  it('check perf measures writes, cleans up its keys, and rejects a non-empty prefix', {
-    timeout: 60_000,
-  }, async () => {
+  it('check perf measures writes, cleans up its keys, and rejects a non-empty prefix', async () => {
     const { stdout } = await ctl('check perf --duration 1');
     // The result depends on machine load, so accept both PASS and FAIL.
     expect(stdout).toMatch(

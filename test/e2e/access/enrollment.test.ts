@@ -18,7 +18,6 @@ import { byTier } from '../../support/tier.ts';
 import { buildServiceSource, startNginx, stopNginx } from '../discovery/harness.ts';
 import { fetchRoot, LoadGenerator, waitForUpstreams } from '../discovery/requests.ts';
 
-const TIMEOUT_MS = byTier({ quick: 240_000, ci: 240_000, soak: 1_200_000 });
 /** When to kill the leader and the host, in milliseconds after the host has saved its secret. */
 const KILL_DELAYS_MS = byTier<number[]>({ quick: [], ci: [], soak: [0, 10, 20, 40, 60, 80, 120, 160, 240, 320] });
 
@@ -108,7 +107,7 @@ function fetchMetrics(url: string, ca: Buffer, token: string): Promise<string> {
   });
 }
 
-it('joins with one file, recovers from a restore, and revokes one host', { timeout: TIMEOUT_MS }, async (context) => {
+it('joins with one file, recovers from a restore, and revokes one host', async (context) => {
   const balancer = await startNginx(requirePeers(context, 'nginx').nginx);
   onTestFinished(() => stopNginx(balancer));
   const cluster = await startCluster(3);
@@ -194,7 +193,7 @@ it('joins with one file, recovers from a restore, and revokes one host', { timeo
   await expectNoLeaks(cluster, 4 + 7);
 });
 
-it.runIf(KILL_DELAYS_MS.length > 0)('keeps one credential per host across kills', { timeout: TIMEOUT_MS }, async () => {
+it.runIf(KILL_DELAYS_MS.length > 0)('keeps one credential per host across kills', async () => {
   const cluster = await startCluster(3);
   const web = await cluster.createJoinFile('web');
   for (const delayMs of KILL_DELAYS_MS)

@@ -2,14 +2,16 @@
  * Runs real processes under each role preset. Releases are covered by test/ctl/commands/releases/teams.test.ts, which
  * also runs against etcd.
  */
+
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../client/index.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 import { TestDeployment } from '../fleet/deployment.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const USERS = {
   agent: 'agent',
   renderer: 'renderer --prefix /config/web',

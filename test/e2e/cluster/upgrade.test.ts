@@ -24,7 +24,6 @@ const VERSIONS = byTier({
 });
 const VERSIONS_WITHOUT_TOKENS = ['0.1.0', '0.2.0', '0.3.0'];
 const PROGRESS_TIMEOUT_MS = 60_000;
-const TIMEOUT_MS = 300_000;
 const FLAGS = [
   '--snapshot-catchup-entries',
   '500',
@@ -167,7 +166,6 @@ for (const { commit, version, program } of VERSIONS) {
   const supportsTokens = !VERSIONS_WITHOUT_TOKENS.includes(version);
   it.skipIf(!hasCommit(commit) || current === undefined)(
     `members upgrade from ${commit} to the current version (${program}) and downgrade again`,
-    { timeout: TIMEOUT_MS },
     async () => {
       const build = buildVersion(commit);
       builds.push(build);

@@ -1,10 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { CERTIFICATES_PREFIX } from '../../../model/certificates/record-keys.ts';
-import { rosterctl } from '../../ctl/run-ctl.ts';
 import { findPeer } from '../../support/peers.ts';
 import type { Balancer } from './balancer.ts';
 import { DEBIAN_BUILDS, selectBuilds } from './builds.ts';
-import { CONCURRENT_TIMEOUT, HttpsRig, handshake, readCertificateReport, readStates, until } from './https-rig.ts';
+import { HttpsRig, handshake, readCertificateReport, readStates, until } from './https-rig.ts';
 
 const pebble = findPeer('pebble');
 const CHALLENGE = '/.well-known/acme-challenge/';
@@ -28,7 +27,7 @@ async function expectServed({ balancers, pebble }: HttpsRig, host: string): Prom
   });
 }
 
-describe.skipIf(pebble === undefined).concurrent('automatic certificates', CONCURRENT_TIMEOUT, () => {
+describe.skipIf(pebble === undefined).concurrent('automatic certificates', () => {
   it.for(selectBuilds(DEBIAN_BUILDS))(
     'are served by both load balancers with %s, whichever one receives the challenge',
     async ([, build], { skip, onTestFinished }) => {
@@ -166,7 +165,7 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', CONCU
       expect(certificateProblems[0]).toMatch(/^cannot order certificates.*ECONNREFUSED/);
     });
     await until(async () => {
-      const { stdout } = await rosterctl(['--endpoints', issuer.store.endpoint, 'certificate', 'list', '-w', 'json']);
+      const stdout = await issuer.ctl('certificate', 'list', '-w', 'json');
       const [{ details, nextAttempt }] = JSON.parse(stdout);
       expect(details[0].text).toMatch(/^not renewed yet: .*ECONNREFUSED/);
       expect(Math.abs(Date.parse(nextAttempt) - Date.now())).toBeLessThan(60_000);

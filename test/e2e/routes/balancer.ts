@@ -1,4 +1,5 @@
 /** A store, a renderer that runs a real proxy, and services that describe the requests they receive. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
@@ -13,9 +14,10 @@ import { Client } from '../../../client/etcd/client.ts';
 import { put } from '../../../client/kv/txn.ts';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { PUBLISHED_PREFIX, type PublishedTemplate, parsePublishedTemplate } from '../../../model/renderer-report.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
 import { freePort } from '../../support/ports.ts';
 import { COMPILE_CACHE_ENV, type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
-import { byTier } from '../../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
 export interface Reply {
   readonly status: number;
@@ -27,7 +29,7 @@ export interface Reply {
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-const POLLING = { interval: 20, timeout: byTier({ ci: 60_000, soak: 600_000 }) };
+const POLLING = { interval: 20, timeout: WAIT_TIMEOUT_MS };
 
 export const eventually = <T>(read: () => T) => expect.poll(read, POLLING);
 
@@ -186,6 +188,14 @@ export class Balancer {
       );
     };
     await until(async () => expect(await describeState()).toBe(true));
+  }
+
+  /** Returns what `rosterctl` prints. Its default timeouts are too short next to the other tests. */
+  async ctl(...args: string[]): Promise<string> {
+    const timeouts = ['dial', 'command'].map((name) => `--${name}-timeout=${WAIT_TIMEOUT_MS}ms`);
+    const { stdout, stderr } = await rosterctl(['--endpoints', this.store.endpoint, ...timeouts, ...args]);
+    if (stdout === '') throw new Error(`rosterctl ${args.join(' ')} printed nothing: ${stderr}`);
+    return stdout;
   }
 
   async readReport(): Promise<PublishedTemplate | undefined> {

@@ -13,7 +13,6 @@ import { Balancer } from './balancer.ts';
 import { ComposeProject } from './compose-project.ts';
 
 const HOSTS = ['host1', 'host2'];
-const TIMEOUT_MS = 240_000;
 const REQUEST_PAUSE_MS = 10;
 const [dockerd, busybox] = [findPeer('dockerd'), findPeer('busybox')];
 const canRun = [dockerd, busybox, ...PROXY_NAMES.map((proxy) => findPeer(proxy))].every((found) => found !== undefined);
@@ -32,7 +31,7 @@ async function request(port: number, host = 'shop.localhost'): Promise<string> {
   });
 }
 
-describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts', { timeout: TIMEOUT_MS }, () => {
+describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts', () => {
   let store: RunningRoster;
   const engines = new Map<string, RunningDocker>();
   const agents: ChildProcess[] = [];
@@ -64,17 +63,17 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       agents.push(spawn(process.execPath, [rosterMain, 'registrator', ...flags], { stdio: 'ignore' }));
     }
     for (const balancer of balancers) await balancer.open(store);
-  }, TIMEOUT_MS);
+  });
   // Starting a balancer uses expect.poll(), which beforeAll() does not allow.
   beforeEach(async () => {
     for (const balancer of balancers) if (balancer.renderer === undefined) await balancer.start();
-  }, TIMEOUT_MS);
+  });
   afterAll(async () => {
     for (const balancer of balancers) if (balancer.directory !== undefined) await balancer.close();
     for (const agent of agents) if (agent.kill()) await once(agent, 'exit');
     for (const engine of engines.values()) await engine.stop();
     await store?.stop();
-  }, TIMEOUT_MS);
+  });
 
   it('replaces every container under load, and no request reaches a stopped one', async () => {
     for (const host of HOSTS) await run(host, 'old');
@@ -158,7 +157,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       expect(await listDrains('web')).toBe('');
     });
 
-    it('can be interrupted at each step and run again', { ...SOAK_ONLY, timeout: 3 * TIMEOUT_MS }, async (context) => {
+    it('can be interrupted at each step and run again', SOAK_ONLY, async (context) => {
       const project = await createProject(context, 'api');
       await project.deploy('v1');
       const answers = await collectAnswers('api', 'v2', async () => {

@@ -9,15 +9,11 @@ import { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import type { CertificateReport } from '../../../model/certificate-report.ts';
 import { type Pebble, type PebbleOptions, startPebble } from '../../support/pebble.ts';
 import type { RunningRoster } from '../../support/roster.ts';
-import { byTier } from '../../support/tier.ts';
 import { Balancer, until as poll } from './balancer.ts';
 import type { Build } from './builds.ts';
 
 /** Handshakes are too expensive to repeat at the usual interval. */
 export const until = <T>(assertion: () => T | Promise<T>): Promise<T> => poll(assertion, 250);
-
-/** These tests mostly wait, so they run together. On a busy machine, each then takes as long as all of them. */
-export const CONCURRENT_TIMEOUT = { timeout: byTier({ ci: 400_000, soak: 3_600_000 }) };
 
 type RigOptions = Partial<PebbleOptions> & { readonly store?: Pick<RunningRoster, 'endpoint'> };
 

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { PROXY_NAMES, type ProxyName } from '../../../confd/proxies/proxies.ts';
-import { rosterctl } from '../../ctl/run-ctl.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { Balancer, eventually } from './balancer.ts';
@@ -67,8 +66,6 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     const { balancer, directory, write, readStatus, flags } = await openBalancer(proxy);
     const { global, allHosts, deny } = SYNTAX[proxy];
     const askAll = (...hosts: string[]) => Promise.all(hosts.map((host) => balancer.ask(`${host}.localhost`)));
-    const ctl = async (...args: string[]) =>
-      (await rosterctl(['--endpoints', balancer.store.endpoint, ...args])).stdout;
     await balancer.register('web/1', ['open.localhost', 'new.localhost', '*.t.localhost', '*.p.localhost']);
     await balancer.register('api/1', ['a.p.localhost/api']);
     await write('global', global);
@@ -93,7 +90,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await balancer.register('later/1', ['later.localhost']);
     await balancer.start(flags, true);
     expect(await askAll('open', 'later', 'admin.t', 'new')).toEqual(['web', 'later', 403, 503]);
-    await eventually(() => ctl('failing')).toMatch(
+    await eventually(() => balancer.ctl('failing')).toMatch(
       /route "new.localhost".*\n.*it answers 503, because .*new.localhost.conf/,
     );
 
@@ -104,7 +101,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
 
     await rm(directory, { recursive: true });
     await eventually(() => askAll('admin.t', 'new', 'a.p')).toEqual(['web', 'web', 'web']);
-    await eventually(() => ctl('failing')).toBe('No failing services reported.\n');
+    await eventually(() => balancer.ctl('failing')).toBe('No failing services reported.\n');
     await eventually(readStatus).toContain('exit 0');
   });
 

@@ -186,7 +186,7 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
     requirePeers(context, peer, 'openssl');
     ready ??= setUp();
     return ready;
-  }, 180_000);
+  });
   afterAll(async () => {
     for (const { stop } of running) stop();
     if (first.store !== undefined) for (const balancer of balancers.toReversed()) await balancer.close();

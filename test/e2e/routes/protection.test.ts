@@ -6,7 +6,6 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { readReleasedTemplate } from '../../confd/proxies/released-files.ts';
-import { rosterctl } from '../../ctl/run-ctl.ts';
 import { type Declaration, formatDeclaration } from '../../model/routes/oracle.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';
@@ -49,7 +48,6 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
   const balancer = new Balancer(proxy, program);
   const { mark, clash, deny } = SYNTAX[proxy];
   const listFlags = () => ['--confdir', balancer.confDir, '--allow-hostless-routes'];
-  const ctl = async (...args: string[]) => (await rosterctl(['--endpoints', balancer.store.endpoint, ...args])).stdout;
   beforeAll(() => balancer.open());
   afterAll(() => balancer.close());
   beforeEach(async (context) => {
@@ -122,7 +120,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
       await writeFile(template, adaptReleasedTemplate(balancer));
       await balancer.start(listFlags());
       await check('template of 0.4.0', 200, false);
-      expect(await ctl('route', 'list')).toContain('the template does not apply route options');
+      expect(await balancer.ctl('route', 'list')).toContain('the template does not apply route options');
     }
     expect([...rules]).toEqual(expect.arrayContaining(['open', 'protected', 'disguised', 'refused', 'hidden', '503']));
   });
@@ -135,7 +133,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     const flags = [...listFlags(), '--interval', '3600'];
     await balancer.start(flags);
     expect(await askAll('live', 'late', 'tls', 'typo')).toEqual(['web', 503, 503, 503]);
-    await eventually(async () => (await ctl('failing')).replace(/\s+/g, ' ')).toSatisfy((text: string) =>
+    await eventually(async () => (await balancer.ctl('failing')).replace(/\s+/g, ' ')).toSatisfy((text: string) =>
       ['snippets/late.conf does not exist', '--proxy-upstream-ca', 'unknown option'].every((part) =>
         text.includes(part),
       ),
@@ -146,13 +144,13 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     await balancer.writeInclude('snippets/late', deny);
     await eventually(() => askAll('late')).toEqual([403]);
     await balancer.writeInclude('snippets/late', '');
-    await eventually(() => ctl('failing')).toMatch(/late\.conf: the file is empty.*last good version/s);
-    await eventually(() => ctl('route', 'list')).toMatch(/use=late +web +1\/1 +active/);
+    await eventually(() => balancer.ctl('failing')).toMatch(/late\.conf: the file is empty.*last good version/s);
+    await eventually(() => balancer.ctl('route', 'list')).toMatch(/use=late +web +1\/1 +active/);
     await balancer.start(flags, true);
     expect(await askAll('late')).toEqual([403]);
     await rm(join(balancer.confDir, 'templates/routes.d/snippets/late.conf'));
     await eventually(() => askAll('late', 'live')).toEqual([503, 'web']);
-    await eventually(() => ctl('route', 'list')).toMatch(/use=late +web +1\/1 +refused/);
+    await eventually(() => balancer.ctl('route', 'list')).toMatch(/use=late +web +1\/1 +refused/);
   });
 });
 

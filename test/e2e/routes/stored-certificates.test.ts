@@ -16,12 +16,12 @@ import { issueOdd } from '../../support/odd-certificates.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { rosterctlMain } from '../../support/roster.ts';
 import { type Build, DEBIAN_BUILDS, selectBuilds } from './builds.ts';
-import { CONCURRENT_TIMEOUT, HttpsRig, handshake, readStates, until } from './https-rig.ts';
+import { HttpsRig, handshake, readStates, until } from './https-rig.ts';
 
 const PREFIX = formatGroupPrefix('default');
 const oddCa = await issueCertificate({ subject: { CN: 'odd CA' }, usage: 'ca', validityDays: 400 });
 
-describe.skipIf(!hasOpenssl).concurrent('stored certificates', CONCURRENT_TIMEOUT, () => {
+describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
   let authority: TestCa | undefined;
   afterAll(() => authority?.remove());
   const issue = (host: string) => {

@@ -19,9 +19,6 @@ import { type Build, selectBuilds } from './builds.ts';
 
 const TEMP_PATHS = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
 
-/** Concurrent tests share the CPU, so each one can take as long as the whole file. */
-const CONCURRENT_OPTIONS = { concurrent: true, timeout: 400_000 };
-
 async function open({ proxy, program }: Build, context: TestContext): Promise<Balancer> {
   if (program === undefined) context.skip();
   const balancer = new Balancer(proxy, program, 'lb');
@@ -87,7 +84,7 @@ location = /_sso { internal; if ($request_uri != /sso) { return 204; } proxy_pas
 const builds = selectBuilds(['haproxy', 'nginx', 'caddy', 'caddy-newest']);
 const only = (...proxies: Build['proxy'][]) => builds.filter(([, { proxy }]) => proxies.includes(proxy));
 
-describe.for(builds)('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
+describe.for(builds)('real requests through %s', { concurrent: true }, ([, build]) => {
   it('single out the instances and routes that fail, until they recover', async (context) => {
     const balancer = await open(build, context);
     let [isBroken, count, canceled, cancellation] = [true, 0, 0, new AbortController()];
@@ -191,7 +188,7 @@ describe.for(builds)('real requests through %s', CONCURRENT_OPTIONS, ([, build])
   });
 });
 
-describe.for(only('nginx', 'caddy'))('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
+describe.for(only('nginx', 'caddy'))('real requests through %s', { concurrent: true }, ([, build]) => {
   it('are counted without the access log, and do not depend on the renderer', async (context) => {
     const balancer = await open(build, context);
     const listenPort = await freePort();
@@ -234,7 +231,7 @@ describe.for(only('nginx', 'caddy'))('real requests through %s', CONCURRENT_OPTI
   });
 });
 
-describe.for(only('haproxy'))('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
+describe.for(only('haproxy'))('real requests through %s', { concurrent: true }, ([, build]) => {
   it('and the states of routes are visible to the team that owns them, and to no other', async (context) => {
     const balancer = await open(build, context);
     await balancer.register('rival/1', ['taken.test', 'rival.test'], { port: await freePort() });
@@ -269,7 +266,7 @@ describe.for(only('haproxy'))('real requests through %s', CONCURRENT_OPTIONS, ([
   });
 });
 
-describe.for(only('haproxy', 'nginx'))('real requests through %s', CONCURRENT_OPTIONS, ([, build]) => {
+describe.for(only('haproxy', 'nginx'))('real requests through %s', { concurrent: true }, ([, build]) => {
   it("are counted for the manual's hand-written template", async (context) => {
     const balancer = await open(build, context);
     const { directory, confDir, httpPort, store } = balancer;

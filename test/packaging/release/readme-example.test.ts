@@ -1,4 +1,5 @@
 /** Runs the README's main example, unchanged, from each artifact on a Debian system that has no checkout. */
+
 import { execFile, execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,6 +11,7 @@ import { parseCommandBlocks, readExampleApplication, readPage } from '../../docs
 import { startDocker } from '../../support/docker.ts';
 import { findDownload, NPM_OFFLINE_ENV, requireDownload } from '../../support/offline.ts';
 import { requirePeers } from '../../support/peers.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 import { BootedSystemd } from '../booted.ts';
 import { resolveDebianPackagePath } from '../debian-package.ts';
 import { findRelease } from './built-release.ts';
@@ -17,7 +19,7 @@ import { findRelease } from './built-release.ts';
 /** Runs a shell script on the system under test, and resolves with its output. */
 type Shell = (script: string) => Promise<string>;
 
-const POLL_OPTIONS = { timeout: 120_000, interval: 500 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 const FILES = '/opt/program';
 const TARBALL = `roster-${ROSTER_VERSION}-linux-${process.arch}`;
 

@@ -16,7 +16,6 @@ import { freePort } from '../../support/ports.ts';
 /** Tests maintenance, locks and elections against an in-process member, and compares etcdctl output with etcd's. */
 
 const execute = promisify(execFile);
-const TIMEOUT_MS = 120_000;
 
 let directory: string;
 let servers: RunningServer[];
@@ -52,7 +51,7 @@ async function postJson(server: RunningServer, path: string, body: object, signa
   return (await fetch(`${clientUrl(server)}/v3/${path}`, options)).json();
 }
 
-describe('space quota', { timeout: TIMEOUT_MS }, () => {
+describe('space quota', () => {
   it('rejects writes when exceeded and accepts them again after compaction', async () => {
     const server = await start('data', '--quota-backend-bytes', '200000');
     const client = new Client({ endpoints: server.clientUrls });
@@ -105,7 +104,7 @@ describe('space quota', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('a snapshot', { timeout: TIMEOUT_MS }, () => {
+describe('a snapshot', () => {
   it('saved by etcdctl can be restored as a new cluster', async (context) => {
     const { etcdctl } = requirePeers(context, 'etcdctl');
     const server = await start('data');
@@ -155,7 +154,7 @@ describe('a snapshot', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('locks and elections', { timeout: TIMEOUT_MS }, () => {
+describe('locks and elections', () => {
   /** The number of callers that hold or wait for the lock `l`. */
   const readQueueLength = async (server: RunningServer): Promise<string> =>
     (await postJson(server, 'kv/range', { key: base64('l/'), range_end: base64('l0'), keys_only: true })).count;
@@ -198,7 +197,7 @@ describe('locks and elections', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
+describe('etcdctl', () => {
   /** Returns etcdctl's output without addresses, IDs, timestamps and lease IDs, which differ between runs. */
   async function runSession(etcdctl: string, url: string): Promise<string[]> {
     const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: url };

@@ -14,7 +14,7 @@ describe.skipIf(consulBinary === undefined)("Consul's API", () => {
 
   beforeAll(async () => {
     pair = await startConsulPair(consulBinary!);
-  }, 120_000);
+  });
   afterAll(() => pair?.stop());
 
   it.for(STEPS)(

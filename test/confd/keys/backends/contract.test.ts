@@ -48,7 +48,7 @@ describe('a running store', () => {
   let store: EmbeddedStore;
   beforeAll(async () => {
     store = await startEmbedded();
-  }, 60_000);
+  });
   afterAll(() => store?.stop());
   keySourceConformance('Roster', () => createStoreFixture(store.endpoint));
   keySourceConformance('a store merged with a file', async () => {

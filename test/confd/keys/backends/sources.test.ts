@@ -172,7 +172,7 @@ describe('the file backend', () => {
       await put(`..5${round}`, 'a: one\n');
       await source.close();
     }
-  }, 120_000);
+  });
 });
 
 describe('a file that is being written', () => {

@@ -207,9 +207,7 @@ it('doctor reports a member of the initial cluster that was never started', asyn
 });
 
 describe('rosterctl on connection failures', () => {
-  it('resumes a watch after a server restart has invalidated its token', {
-    timeout: 120_000,
-  }, async () => {
+  it('resumes a watch after a server restart has invalidated its token', async () => {
     const store = await startRoster();
     const ctl = createCtl(() => store.endpoint);
     const asRoot = (line: string, options: RunOptions = {}) => ctl(`--user root:secret ${line}`, options);

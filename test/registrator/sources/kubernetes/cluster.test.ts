@@ -23,7 +23,6 @@ import { addPodNetwork, EdgeProxy, readGuideBlock } from './edge.ts';
 import { startExpiringProxy } from './expiring-proxy.ts';
 import { AgentProcess, CORE_API_PATH, KubernetesFixture } from './fixture.ts';
 
-const LONG_TIMEOUT_MS = 400_000;
 const formatHealthyPods = (...pods: number[]): string[] => pods.map((n) => `10.244.0.${n}:8080 up`);
 
 describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a real Kubernetes API server', () => {
@@ -31,7 +30,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
   beforeAll(() => {
     fixture = new KubernetesFixture();
     return fixture.start();
-  }, LONG_TIMEOUT_MS);
+  });
   afterEach(() => fixture.reset());
   afterAll(() => fixture.stop());
 
@@ -283,7 +282,6 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
 
   it('reports a hung connection as stale, and yields to an up-to-date replica', {
     ...SOAK_ONLY,
-    timeout: LONG_TIMEOUT_MS,
   }, async () => {
     await deploy('pay', 1);
     const proxy = await startFaultProxy(`127.0.0.1:${fixture.controlPlane.port}`);
@@ -345,7 +343,6 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
 
   it('fails over and repairs a restored store during an API server outage', {
     ...SOAK_ONLY,
-    timeout: LONG_TIMEOUT_MS,
   }, async () => {
     await deploy('chat', 1, 2);
     const api = await startFaultProxy(`127.0.0.1:${fixture.controlPlane.port}`);
@@ -365,9 +362,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await second.get('/health')).toContain('kubernetes is stale');
   });
 
-  it('keeps clusters and hosts separate, even if they share a name (consul-k8s#579, #860, #3291)', {
-    timeout: LONG_TIMEOUT_MS,
-  }, async () => {
+  it('keeps clusters and hosts separate, even if they share a name (consul-k8s#579, #860, #3291)', async () => {
     const other = await ControlPlane.create(mkdtempSync(join(fixture.directory, 'west-')), fixture.backend.endpoint);
     onTestFinished(() => other.stop());
     await other.start();
@@ -421,7 +416,6 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
 
   it('drops no requests through nginx during a rollout, failover, restart or watch expiry (consul-k8s#1214)', {
     ...SOAK_ONLY,
-    timeout: LONG_TIMEOUT_MS,
   }, async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
     addPodNetwork(context);

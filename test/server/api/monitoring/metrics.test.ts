@@ -1,11 +1,12 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../../../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 import { ETCD_METRICS } from './etcd-metrics.ts';
 
 /** Checks that a member's metrics, probes and alarms agree in the states that page an operator. */
 
-const POLL_OPTIONS = { timeout: 60_000, interval: 200 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 200 };
 
 let cluster: RunningCluster;
 let firstMember: RunningMember;

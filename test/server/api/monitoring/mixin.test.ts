@@ -7,13 +7,14 @@ import { registerWorkMetrics } from '../../../../server/api/monitoring/work-metr
 import { Measurements } from '../../../../server/member/measurements/measurements.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../../../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 import { ALERTS, type Alert, LATENCY_ALERTS, PANELS, type Panel } from './mixin.ts';
 import { Prometheus } from './prometheus.ts';
 
 /** Evaluates etcd's official dashboard and alerts against a Roster cluster, using a real Prometheus. */
 
 const prometheusBinary = findPeer('prometheus');
-const POLL_OPTIONS = { timeout: 60_000, interval: 500 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 
 describe.skipIf(prometheusBinary === undefined)("etcd's dashboard and alerts", () => {
   let cluster: RunningCluster;

@@ -34,9 +34,7 @@ async function createTlsFlags(identity: 'member' | 'guest'): Promise<string[]> {
   ];
 }
 
-it('three members form a cluster over TLS and reject a peer whose certificate name is not allowed', {
-  timeout: 120_000,
-}, async () => {
+it('three members form a cluster over TLS and reject a peer whose certificate name is not allowed', async () => {
   const cluster = await startCluster(3, await createTlsFlags('member'), 'https');
   try {
     const [first, second, third] = cluster.members;

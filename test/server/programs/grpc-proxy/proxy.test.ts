@@ -15,11 +15,11 @@ import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
 import { createRecordingLog } from '../../../registrator/store.ts';
 import { startDns } from '../../../support/dns.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 import { hasOpenssl, TestCa, TlsDirectory } from '../../transport/tls/certificate-authority.ts';
 import { startTestProxy, type TestProxy } from './start.ts';
 
-const TIMEOUT_MS = 120_000;
-const POLL_OPTIONS = { timeout: 60_000, interval: 50 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 50 };
 
 let store: EmbeddedStore;
 let directClient: Client;
@@ -27,7 +27,7 @@ const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
   store = await startEmbedded();
   directClient = new Client({ endpoints: [store.endpoint] });
-}, TIMEOUT_MS);
+});
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });

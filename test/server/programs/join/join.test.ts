@@ -10,9 +10,10 @@ import { startRosterCommand } from '../../../packaging/roster-command.ts';
 import { freePort } from '../../../support/ports.ts';
 import { startCluster } from '../../../support/roster.ts';
 import { SOAK_ONLY } from '../../../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 import { createDirectory, createPki } from '../setup/directory.ts';
 
-const POLL_OPTIONS = { timeout: 60_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
 async function createHost(name: string) {
   const directory = createDirectory();
@@ -127,7 +128,7 @@ describe('roster join', () => {
       await member.kill('SIGKILL');
     }
     expect(step).toBeGreaterThanOrEqual(5);
-  }, 300_000);
+  });
 
   it('requires the data to be moved aside each time a member is replaced on the same host', SOAK_ONLY, async () => {
     const { endpoint, expectMembers } = await createCluster(2);

@@ -13,12 +13,11 @@ const FLAGS = ['--heartbeat-interval', '50', '--election-timeout', '500', '--bac
   '--snapshot-catchup-entries',
   '20',
 ]);
-const TIMEOUT_MS = 120_000;
 
 let cluster: RunningCluster;
 beforeAll(async () => {
   cluster = await startCluster(3, FLAGS);
-}, TIMEOUT_MS);
+});
 afterAll(() => cluster.stop());
 
 interface JsonResponse {
@@ -85,7 +84,7 @@ async function waitForConvergence(members: readonly RunningMember[] = cluster.me
     .toBe(1);
 }
 
-describe('three-member cluster', { timeout: TIMEOUT_MS }, () => {
+describe('three-member cluster', () => {
   it('serves reads, writes and leases through every member', async () => {
     const { others } = await waitForLeader();
     await put(others[0]!, 'k', 'by a follower');
