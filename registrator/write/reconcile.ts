@@ -5,23 +5,23 @@
 
 import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial, isDenial } from '../../client/kv/denial.ts';
-import { GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
+import { hasCode, RosterError } from '../../core/errors.ts';
 import { Backoff, sleep } from '../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
-import { isUsable } from '../../model/services/catalog.ts';
 import type { LayoutEntry } from '../layouts/entries.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { ServiceChange } from '../service/service.ts';
-import { ChangeCursor, type PreviousValues, pickChanged } from '../service/tracked-map.ts';
+import { ChangeCursor } from '../service/tracked-map.ts';
 import { ChangeAnnouncer } from './announcer.ts';
 import { AgentConflictDetector } from './conflict-detector.ts';
+import { DiffWriter } from './diff-writer.ts';
 import { KeyWatches } from './key-watches.ts';
 import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
 import { PassScheduler, type PassTiming } from './pass-scheduler.ts';
 import { PermissionFilter } from './permission-filter.ts';
-import { type PlannedWrite, planWrites } from './plan.ts';
+import { planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
 import { isRecordKey, type RecordSource, RecordWriter } from './records.ts';
 import { listLeasedKeys, type Registry } from './registries/registry.ts';
@@ -86,8 +86,6 @@ export interface ReconcilerDeps {
  */
 type SyncState = 'unverified' | 'unlisted' | 'unswept' | 'reset';
 
-/** Maximum consecutive attempts when other agents keep taking over the keys being written. */
-const ATTEMPTS_MAX = 10;
 /** Above this many keys, periodic verification is slow enough that changes interrupt it instead of waiting for it. */
 const BLOCKING_VERIFY_KEYS_MAX = 1_000;
 /** Maximum time that continuous changes can postpone periodic verification. */
@@ -109,6 +107,7 @@ export class Reconciler implements Writer {
   readonly #announcer: ChangeAnnouncer;
   readonly #conflictDetector: AgentConflictDetector;
   readonly #transactions: TransactionWriter;
+  readonly #diffWriter: DiffWriter;
   readonly #records: RecordWriter | undefined;
   readonly #markers: Markers | undefined;
   readonly #permissions: PermissionFilter;
@@ -168,6 +167,19 @@ export class Reconciler implements Writer {
       signal,
       callTimeoutMs,
       onUncertain,
+    });
+    this.#diffWriter = new DiffWriter({
+      stored,
+      leases: this.#leases,
+      transactions: this.#transactions,
+      markers: this.#markers,
+      conflictDetector: this.#conflictDetector,
+      cursor: this.#cursor,
+      callOptions: () => this.#callOptions(),
+      verify: (desired) => this.#verify(desired, this.#callOptions()),
+      onPlan: () => {
+        if (this.#states.has('unswept')) this.#previousRun.recordLeases(stored.pairs);
+      },
     });
     this.#records =
       deps.records && new RecordWriter(deps.records, registry, this.#leases, log, signal, { hostname, callTimeoutMs });
@@ -327,7 +339,7 @@ export class Reconciler implements Writer {
     if (!isComplete) this.#cursor.reset();
     this.#storedKeys.forgetForeignKeys(desired, changes);
     try {
-      await this.#apply(desired, isComplete, changes);
+      await this.#diffWriter.apply(desired, isComplete, changes);
     } finally {
       // A conflicting write leads to a verification, which may find differences in any key.
       if (this.#cursor.isReset) changes = undefined;
@@ -380,69 +392,6 @@ export class Reconciler implements Writer {
       if (!isDenial(error) || !(await this.#permissions.handleDenial(error, this.#callOptions()))) throw error;
       await this.#runPassSkippingDenied(isVerifying);
     }
-  }
-
-  /**
-   * Writes the usable instances first. Retracting markers ends holds, and a large change takes several transactions, so
-   * any other order could briefly leave a service without instances.
-   */
-  async #apply(
-    desired: ReadonlyMap<string, LayoutEntry>,
-    isComplete: boolean,
-    passChanges: PreviousValues<LayoutEntry> | undefined,
-  ): Promise<void> {
-    const isAddition = ({ key }: PlannedWrite): boolean => desired.has(key) && isUsable(desired.get(key)!.service);
-    await this.#write(desired, isComplete, passChanges, isAddition).catch((error: unknown) => {
-      // The markers must be retracted anyway. The second write then fails in the same way.
-      if (!hasCode(error, 'NoSpace') && !isDenial(error)) throw error;
-    });
-    const changes = this.#cursor.isReset ? undefined : passChanges;
-    await this.#markers?.retract(desired, this.#storedKeys.pairs, { isComplete, changes }, this.#callOptions());
-    await this.#write(desired, isComplete, changes).catch(async (error: unknown) => {
-      if (hasCode(error, 'NoSpace')) await this.#removeUnusableInstances(desired);
-      throw error;
-    });
-  }
-
-  async #write(
-    desired: ReadonlyMap<string, LayoutEntry>,
-    isComplete: boolean,
-    changes: PreviousValues<LayoutEntry> | undefined,
-    isSelected: (write: PlannedWrite) => boolean = () => true,
-  ): Promise<void> {
-    let writes = this.#plan(desired, isComplete, changes);
-    for (let attempts = 1; !(await this.#transactions.write(writes.filter(isSelected))); attempts++) {
-      if (attempts === ATTEMPTS_MAX)
-        throw otherError(GrpcStatus.ABORTED, "cannot update this agent's keys: too many conflicting writes");
-      await this.#verify(desired, this.#callOptions());
-      writes = this.#plan(desired, isComplete);
-    }
-  }
-
-  /** A full store rejects any transaction that contains a put, but unhealthy instances must still be removed. */
-  async #removeUnusableInstances(desired: ReadonlyMap<string, LayoutEntry>): Promise<void> {
-    await this.#verify(desired, this.#callOptions());
-    const kept = [...desired].filter(([key, { service, value }]) => {
-      return isUsable(service) || this.#storedKeys.pairs.get(key)?.value === value;
-    });
-    const writes = planWrites(new Map(kept), this.#storedKeys.pairs, this.#leases);
-    await this.#transactions.write(writes.filter(({ kind }) => kind === 'delete'));
-  }
-
-  #plan(
-    desired: ReadonlyMap<string, LayoutEntry>,
-    isComplete: boolean,
-    changes?: PreviousValues<LayoutEntry>,
-  ): PlannedWrite[] {
-    const { pairs } = this.#storedKeys;
-    if (this.#states.has('unswept')) this.#previousRun.recordLeases(pairs);
-    return planWrites(pickChanged(desired, changes), pickChanged(pairs, changes), this.#leases).filter((write) => {
-      if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
-      // Keep the previous run's record until the checks have a result.
-      if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;
-      this.#conflictDetector.add(write.holder, write.key, desired.get(write.key)?.service);
-      return true;
-    });
   }
 
   async #read(desired: ReadonlyMap<string, LayoutEntry>): Promise<void> {
