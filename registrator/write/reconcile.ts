@@ -155,9 +155,9 @@ export class Reconciler implements Writer {
     this.#announcer = new ChangeAnnouncer(log, onChange);
     const { signal } = this.#stopController;
     const { callTimeoutMs, hostname } = options;
-    const onUncertain = (): void => {
+    const onUncertain = ({ mayBeInFlight }: { mayBeInFlight: boolean }): void => {
       this.#states.add('unlisted');
-      this.#relistAtMs = Date.now() + 2 * callTimeoutMs;
+      if (mayBeInFlight) this.#relistAtMs = Date.now() + 2 * callTimeoutMs;
     };
     const stored = this.#storedKeys;
     this.#transactions = new TransactionWriter({

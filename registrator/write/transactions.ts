@@ -2,7 +2,7 @@
 import type { CallOptions } from '../../client/kv/api.ts';
 import { splitIntoBatches } from '../../client/kv/batches.ts';
 import { isDenial } from '../../client/kv/denial.ts';
-import { RosterError } from '../../core/errors.ts';
+import { hasCode, RosterError } from '../../core/errors.ts';
 import type { Leases } from './leases.ts';
 import type { PlannedWrite } from './plan.ts';
 import { BATCH_KEYS_MAX, type Registry, type RegistryWrite } from './registries/registry.ts';
@@ -16,7 +16,7 @@ export interface TransactionDeps {
   readonly signal: AbortSignal;
   readonly callTimeoutMs: number;
   /** Called when the outcome of a write is unknown. */
-  readonly onUncertain?: () => void;
+  readonly onUncertain?: (outcome: { mayBeInFlight: boolean }) => void;
 }
 
 const estimateSize = (write: RegistryWrite): number =>
@@ -71,7 +71,8 @@ export class TransactionWriter {
         leases.drop(lease);
       } else if (!isDenial(error)) {
         stored.recordUncertain(batch);
-        onUncertain?.();
+        // The write that fills the store may be applied despite the error, but not after it.
+        onUncertain?.({ mayBeInFlight: !hasCode(error, 'NoSpace') });
       }
       throw error;
     }

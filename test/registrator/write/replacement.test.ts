@@ -105,3 +105,15 @@ it('removes old instances and their markers even if the store has no space for n
   void replace(buildVersion(2, 3));
   await expect.poll(() => countListed(0)).toBe(0);
 });
+
+// A full store grants the next agent no lease, so the instances would expire.
+it.each([
+  ['hands over its lease', 'NoSpace', 1],
+  ['keeps its lease from the next agent', 'Timeout', 0],
+] as const)('%s after a write has failed with %s', async (_, code, count) => {
+  const { reconciler, registry, replace } = await start(buildVersion(1, 3));
+  vi.spyOn(registry, 'write').mockRejectedValue(rosterError(code));
+  void replace(buildVersion(1, 4));
+  await expect.poll(() => reconciler.status.trouble).not.toBe('');
+  expect(await reconciler.close('restart')).toHaveLength(count);
+});
