@@ -61,7 +61,9 @@ describe.each(['dash', 'bash', 'busybox'] as const)('a path substituted into a %
   it.for(Object.entries(COMMANDS_BY_CONTEXT))('is passed as a single word %s', ([position, command], context) => {
     if (shell === 'busybox') requirePeers(context, 'busybox');
     const shellArgs = shell === 'busybox' ? ['sh', '-c'] : ['-c'];
-    const paths = SAMPLES.map((name) => `/d/${name}`);
+    // find replaces {} in its arguments, however they are quoted.
+    const names = SAMPLES.filter((name) => !command.startsWith('find ') || !name.includes('{}'));
+    const paths = names.map((name) => `/d/${name}`);
     const script = paths
       .map((src) => `${expandCommandPlaceholders(command, { src, dest: '/d' })}\nprintf '\\0'\n`)
       .join('');
