@@ -62,9 +62,10 @@ async function readRenderAfter(file: RenderedFile, revision: number): Promise<Se
     if (before === undefined || after?.lease !== before.lease) return undefined;
     const { state, revision: rendered = 0 } = after.report;
     if (state === 'waiting') continue;
-    const beginsFailure = state === 'failed' && before.report.state !== 'failed';
-    if (beginsFailure || rendered >= revision) return describeRender(before.report, after.report, update);
-    before = after;
+    const isResult = state === 'failed' ? before.report.state !== 'failed' : rendered >= revision;
+    if (isResult) return describeRender(before.report, after.report, update);
+    // A report keeps its previous error while the new output is being checked, so the result may still follow.
+    if (rendered < revision) before = after;
   }
   return changes.length < READS_MAX ? Math.max(file.modRevision, changes[0]?.revision ?? 0) : undefined;
 }

@@ -74,7 +74,8 @@ describe.skipIf(chromiumPath === undefined)('change attribution in the console',
       'templates/lb.tmpl':
         '{{range getvs "/lb/*"}}{{.}}\n{{end}}{{range getvs "/services/web/*"}}server {{.}}\n{{end}}',
       'conf.d/lb.toml': `[template]\nsrc = "lb.tmpl"\ndest = "${directory}/lb.conf"\nkeys = ["/lb", "/services/web"]
-check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "status"\n`,
+check_cmd = "grep -q server {{src}} && test ! -e ${directory}/blocked"
+reload_cmd = "true"\nconfirm_reload = "status"\n`,
     };
     for (const name of ['sd', 'templates', 'conf.d']) await mkdir(join(directory, name));
     for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text);
@@ -127,7 +128,11 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
     await expectRendered('failed', /retries 3/);
     await open('overview');
     await activity('lb/retries').waitFor();
+    // The new output is first reported as failed, which also happens during a slow check.
+    await writeFile(join(directory, 'blocked'), '');
     await client.delete('/_roster/overrides/web/web-1');
+    await expectRendered('failed', /server/);
+    await rm(join(directory, 'blocked'));
     await activity('Override removed').getByText('Reloaded lb.conf on lb-1').waitFor();
     expect(await activity('lb/retries').textContent()).not.toContain('lb.conf');
   });
