@@ -3,11 +3,12 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { requireNamespaces } from '../support/namespaces.ts';
 import { requirePeers } from '../support/peers.ts';
+import { TEST_TIMEOUT_MS } from '../support/timeouts.ts';
 
 const BENCH_MAIN = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url));
 
 const runOutages = (...args: string[]) =>
-  spawnSync(process.execPath, [BENCH_MAIN, 'outages', ...args], { encoding: 'utf8', timeout: 110_000 });
+  spawnSync(process.execPath, [BENCH_MAIN, 'outages', ...args], { encoding: 'utf8', timeout: TEST_TIMEOUT_MS });
 
 describe('npm run bench -- outages', () => {
   // The counts depend on machine speed, so they are not checked.

@@ -4,11 +4,12 @@ import { describe, expect, it } from 'vitest';
 import { requireNamespaces } from '../support/namespaces.ts';
 import { requirePeers } from '../support/peers.ts';
 import { byTier } from '../support/tier.ts';
+import { TEST_TIMEOUT_MS } from '../support/timeouts.ts';
 
 const BENCH_MAIN = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url));
 
 const runRoutes = (...args: string[]) =>
-  spawnSync(process.execPath, [BENCH_MAIN, 'routes', ...args], { encoding: 'utf8', timeout: 110_000 });
+  spawnSync(process.execPath, [BENCH_MAIN, 'routes', ...args], { encoding: 'utf8', timeout: TEST_TIMEOUT_MS });
 
 describe('npm run bench -- routes', () => {
   // The values depend on machine speed, so only their presence is checked.

@@ -9,9 +9,9 @@ import { parseCommandBlocks } from '../docs/pages.ts';
 import { buildCloneScript } from '../packaging/checkout.ts';
 import { NPM_OFFLINE_ENV, requireDownload } from '../support/offline.ts';
 import { SOAK_ONLY } from '../support/tier.ts';
+import { TEST_TIMEOUT_MS } from '../support/timeouts.ts';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const BUILD_OPTIONS = { timeout: 180_000 };
 
 let directory: string;
 beforeAll(() => {
@@ -19,22 +19,23 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-it('a checkout builds after npm ci --omit=dev, which omits the compiler and type definitions', {
-  ...BUILD_OPTIONS,
-  ...SOAK_ONLY,
-}, async (context) => {
-  requireDownload(context, 'npm');
-  const options = { ...BUILD_OPTIONS, cwd: directory, env: { ...process.env, ...NPM_OFFLINE_ENV } };
-  await promisify(execFile)('bash', ['-ec', `${buildCloneScript('clone')}\ncd clone\nnpm ci --omit=dev`], options);
-  const clone = join(directory, 'clone');
-  expect(existsSync(join(clone, 'node_modules/typescript'))).toBe(false);
-  const output = execFileSync(process.execPath, ['dist/server/main.js', 'version'], { cwd: clone, encoding: 'utf8' });
-  expect(output).toMatch(/^roster \d/);
-  expect(readdirSync(join(clone, 'dist/console'))).toContain('index.html');
-  // The package list and versions must match those of a development build, even though this build ran elsewhere.
-  for (const file of ['dist/roster.cdx.json', 'dist/licenses.txt', 'dist/man/roster.1'])
-    expect(readFileSync(join(clone, file), 'utf8'), file).toBe(readFileSync(join(PACKAGE_ROOT, file), 'utf8'));
-});
+it(
+  'a checkout builds after npm ci --omit=dev, which omits the compiler and type definitions',
+  SOAK_ONLY,
+  async (context) => {
+    requireDownload(context, 'npm');
+    const options = { timeout: TEST_TIMEOUT_MS, cwd: directory, env: { ...process.env, ...NPM_OFFLINE_ENV } };
+    await promisify(execFile)('bash', ['-ec', `${buildCloneScript('clone')}\ncd clone\nnpm ci --omit=dev`], options);
+    const clone = join(directory, 'clone');
+    expect(existsSync(join(clone, 'node_modules/typescript'))).toBe(false);
+    const output = execFileSync(process.execPath, ['dist/server/main.js', 'version'], { cwd: clone, encoding: 'utf8' });
+    expect(output).toMatch(/^roster \d/);
+    expect(readdirSync(join(clone, 'dist/console'))).toContain('index.html');
+    // The package list and versions must match those of a development build, even though this build ran elsewhere.
+    for (const file of ['dist/roster.cdx.json', 'dist/licenses.txt', 'dist/man/roster.1'])
+      expect(readFileSync(join(clone, file), 'utf8'), file).toBe(readFileSync(join(PACKAGE_ROOT, file), 'utf8'));
+  },
+);
 
 it('the getting-started install commands provide roster, rosterctl and the client', () => {
   const home = mkdtempSync(join(directory, 'home-'));

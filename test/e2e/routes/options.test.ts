@@ -283,7 +283,7 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
     expect((await send('quick', { path: '/hang', signal: AbortSignal.timeout(30_000) })).status).toBe(504);
   });
 
-  it('lets a request and a gRPC stream outlast the default timeout', { ...SOAK_ONLY, timeout: 180_000 }, async () => {
+  it('lets a request and a gRPC stream outlast the default timeout', SOAK_ONLY, async () => {
     const pause = () => sleep(BEYOND_DEFAULT_TIMEOUT_MS);
     const results = balancers.map((via) =>
       Promise.all([

@@ -190,7 +190,7 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
     expect(Object.keys(found)).toEqual(['/services/h-9001/h1:host:9001', '/services/hu/h1:host:9001:udp']);
   });
 
-  it('registers the published port after ten quick restarts', { ...SOAK_ONLY, timeout: 60_000 }, async () => {
+  it('registers the published port after ten quick restarts', SOAK_ONLY, async () => {
     await docker.start('fast', { command: ['/bin/busybox', 'sleep', '1000'], publishedPorts: ['80/tcp'] });
     for (let i = 0; i < 10; i++) await docker.api('POST', '/containers/fast/restart?t=0');
     await waitForPairs({ '/services/busybox/h1:fast:80': `127.0.0.1:${await docker.findHostPort('fast', '80/tcp')}` });
