@@ -7,6 +7,7 @@ import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';
 import { TIER } from '../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 
 /** Tests the long-running commands of Debian's `etcdctl`: mirrors, snapshots, alarms, locks and elections. */
 const etcd = findPeer('etcd-oldest') ?? '';
@@ -15,7 +16,7 @@ const etcdctl = findPeer('etcdctl') ?? '';
 const SHOULD_CHECK_PERF = process.env.ROSTER_CHECK_PERF === '1';
 const COMMAND_TIMEOUT_MS = 30_000;
 /** Poll infrequently, because each attempt spawns etcdctl. */
-const POLL_OPTIONS = { timeout: 30_000, interval: 500 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 const VALUE_BYTES = 100_000;
 
 interface Server {

@@ -1,4 +1,5 @@
 /** Every member is replaced at a new address while the hosts keep their original endpoints. */
+
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,11 +8,12 @@ import { Client } from '../../client/etcd/client.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { readFileOrEmpty } from '../../lib/files/read-file.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { TestProcess } from './discovery/harness.ts';
 
 const ROOT = { user: 'root', password: 'secret' };
 /** Longer than the interval at which hosts list the members. */
-const PATIENCE = { timeout: 40_000 };
+const PATIENCE = { timeout: WAIT_TIMEOUT_MS };
 
 async function withClient<T>({ endpoints }: RunningCluster, action: (client: Client) => Promise<T>): Promise<T> {
   const client = new Client({ endpoints, ...ROOT });

@@ -11,8 +11,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startStore } from '../registrator/store.ts';
 import { freePort } from '../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 
-const POLL_OPTIONS = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const DESCRIPTORS_MAX = 128;
 const MAIN = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url));
 /**

@@ -6,10 +6,11 @@ import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 import { FakeNotifySocket } from './notify-socket.ts';
 
 const python = findPeer('python3');
-const POLL_OPTIONS = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
 /** Verifies the notifications that `Type=notify` and `WatchdogSec=` units rely on, for each long-running command. */
 describe.skipIf(python === undefined)('service manager notifications', () => {

@@ -13,6 +13,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
 /** Tests every feature of the unmodified `etcd3` npm client against Roster and, if installed, Debian's etcd. */
 const etcd = findPeer('etcd-oldest');
@@ -26,7 +27,7 @@ const servers = [
  * conflicts.
  */
 const READ_COMMITTED = 3;
-const WAIT_OPTIONS = { timeout: 30_000 };
+const WAIT_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
 describe.each(servers)('etcd3 on %s', (_name, start) => {
   let stop: () => Promise<void> = async () => {};

@@ -11,9 +11,10 @@ import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-autho
 import { startTlsServer } from '../../server/transport/tls/server.ts';
 import { startDns } from '../../support/dns.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
 describe('roster confd', () => {
-  const pollOptions = { timeout: 30_000 };
+  const pollOptions = { timeout: WAIT_TIMEOUT_MS };
   let directory: string;
   const target = (name = 'x') => join(directory, 'out', name);
   const readTarget = (name?: string) => (existsSync(target(name)) ? readFileSync(target(name), 'utf8') : undefined);

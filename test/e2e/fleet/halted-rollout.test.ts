@@ -1,4 +1,5 @@
 /** A halted rollout appears in `failing`, `doctor`, the metrics and the renderer's status. */
+
 import { existsSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
@@ -12,10 +13,11 @@ import { RANGE_KEYS_MAX } from '../../../server/api/monitoring/rollout-problems.
 import type { Keys } from '../../model/fleet/keys.ts';
 import { startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 import { TestDeployment } from './deployment.ts';
 import { buildChange, buildHaltKeys, buildMemberKeys, buildTurnKeys } from './rollout-records.ts';
 
-const POLL_OPTIONS = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const WEB = { prefix: '/config/web/', group: 'web' };
 const DB = { prefix: '/config/my db/', group: 'db' };
 

@@ -10,9 +10,10 @@ import { CERTIFICATE_PATTERN } from '../../../lib/tls/trust-anchors.ts';
 import { type PebbleOptions, startPebble } from '../../support/pebble.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
 const HOST = 'shop.example.com';
-const WAIT = { timeout: 30_000, interval: 20 };
+const WAIT = { timeout: WAIT_TIMEOUT_MS, interval: 20 };
 
 async function setUp(context: TestContext, options: Partial<PebbleOptions> = {}) {
   const { pebble: program } = requirePeers(context, 'pebble');

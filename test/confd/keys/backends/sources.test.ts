@@ -17,6 +17,7 @@ import { DEPTH_MAX } from '../../../../lib/formats/depth.ts';
 import { parseValues } from '../../../../lib/formats/value-file.ts';
 import { silentLogger } from '../../../../lib/log/log.ts';
 import { flattenTree } from '../../../../model/config/tree.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 
 const parseToKeys = (text: string | Buffer, name = 'values.yaml') =>
   Object.fromEntries(flattenTree(parseValues(name, typeof text === 'string' ? Buffer.from(text) : text)));
@@ -160,7 +161,7 @@ describe('the file backend', () => {
         Object.fromEntries([...source.tree.keysUnder('')].map((key) => [key, source.tree.node(key)?.value]));
       source.setScopes(['']);
       const round = path.endsWith('/') ? 'folder' : 'file';
-      const pollOptions = { timeout: 30_000 };
+      const pollOptions = { timeout: WAIT_TIMEOUT_MS };
       await expect.poll(readContent, pollOptions).toHaveProperty('/a');
       await put(`..2${round}`, `a: two ${round}\n`);
       await expect.poll(readContent, pollOptions).toEqual({ '/a': `two ${round}` });

@@ -10,10 +10,11 @@ import { SLOW_BACKOFF } from '../../../../confd/reload/retries.ts';
 import type { Renderer } from '../../../../confd/render/renderer.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 import { RendererFixture } from '../../renderer-fixture.ts';
 import { fetchBody, haproxyTemplate, Proxies } from '../proxies.ts';
 
-const POLL_OPTIONS = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const SENT_RESULT = { ok: true, outcome: 'sent', output: '' };
 const SOCKET_SETTING = 'haproxy_socket = "OUT/admin.sock"';
 const CONFIRM_SETTING = 'confirm_reload = "haproxy"';

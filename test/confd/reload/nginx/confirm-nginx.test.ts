@@ -13,10 +13,11 @@ import { silentLogger } from '../../../../lib/log/log.ts';
 import { findDockerSkipReason, startDocker } from '../../../support/docker.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 import { RendererFixture } from '../../renderer-fixture.ts';
 import { fetchBody, nginxTemplate, Proxies } from '../proxies.ts';
 
-const POLL_OPTIONS = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const PID_FILE = 'reload_pid_file = "OUT/nginx.pid"';
 const CONFIRM_SETTING = 'confirm_reload = "nginx"';
 
