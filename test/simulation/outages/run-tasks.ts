@@ -4,8 +4,8 @@ import { fileURLToPath } from 'node:url';
 import type { Outcome, Scenario, Task } from './task.ts';
 
 const WORKER_PATH = fileURLToPath(new URL('./worker.js', import.meta.url));
-/** A seed takes up to tens of seconds. This timeout kills a worker stuck in a synchronous loop. */
-const SEED_MS_MAX = 120_000;
+/** Kills a worker that is stuck in a synchronous loop. On a busy host, a seed can take minutes. */
+const SEED_MS_MAX = 500_000;
 const INSTANCE_MS_MAX = 1_000;
 
 /** Runs tasks in a single worker until none remain. Multiple calls can share one iterator. */
