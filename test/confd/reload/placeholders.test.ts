@@ -49,6 +49,7 @@ const segment = fc.string({
 });
 const SAMPLES = [
   'plain-1.conf',
+  'a{}b',
   'x;touch MARK;',
   '$(touch MARK)',
   '`touch MARK`',
@@ -61,9 +62,7 @@ describe.each(['dash', 'bash', 'busybox'] as const)('a path substituted into a %
   it.for(Object.entries(COMMANDS_BY_CONTEXT))('is passed as a single word %s', ([position, command], context) => {
     if (shell === 'busybox') requirePeers(context, 'busybox');
     const shellArgs = shell === 'busybox' ? ['sh', '-c'] : ['-c'];
-    // find replaces {} in its arguments, however they are quoted.
-    const names = SAMPLES.filter((name) => !command.startsWith('find ') || !name.includes('{}'));
-    const paths = names.map((name) => `/d/${name}`);
+    const paths = SAMPLES.map((name) => `/d/${name}`);
     const script = paths
       .map((src) => `${expandCommandPlaceholders(command, { src, dest: '/d' })}\nprintf '\\0'\n`)
       .join('');
@@ -71,7 +70,9 @@ describe.each(['dash', 'bash', 'busybox'] as const)('a path substituted into a %
       .split('\0')
       .slice(0, -1);
     const affixes = position.startsWith('with text') ? ['--config=', '.bak'] : ['', ''];
-    expect(printed).toEqual(paths.map((path) => `<${affixes[0]}${path}${affixes[1]}>`));
+    // find replaces {} in its arguments with the file that it found, however they are quoted.
+    const expected = command.startsWith('find / ') ? paths.map((path) => path.replaceAll('{}', '/')) : paths;
+    expect(printed).toEqual(expected.map((path) => `<${affixes[0]}${path}${affixes[1]}>`));
     expect(existsSync(join(directory, 'MARK'))).toBe(false);
   });
 });
