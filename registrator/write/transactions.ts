@@ -71,7 +71,7 @@ export class TransactionWriter {
         leases.drop(lease);
       } else if (!isDenial(error)) {
         stored.recordUncertain(batch);
-        // The write that fills the store may be applied despite the error, but not after it.
+        // A write that fails with NoSpace may have been applied, but it is no longer in flight.
         onUncertain?.({ mayBeInFlight: !hasCode(error, 'NoSpace') });
       }
       throw error;
