@@ -13,6 +13,8 @@ export class LeasedKeyCheck {
   readonly #storedMs = new Map<string, number>();
   /** When each `legacy` list last showed the stored key. */
   readonly #currentMs = new Map<View, number>();
+  /** When each view had certainly reloaded after the last rollback. Until then, a deleted key looks like a lost one. */
+  readonly #reloadedMs = new Map<View, number>();
   #servingMs = 0;
   #rollback = { atMs: -1, lastServingMs: 0 };
 
@@ -24,6 +26,7 @@ export class LeasedKeyCheck {
     // Exception: a key that a reader first saw after a rollback is not retained through the next rollback.
     const isCertain = isRebuild && (this.#rollback.atMs < 0 || nowMs() - this.#rollback.atMs > RESTORED_KEY_TRUST_MS);
     this.#rollback = { atMs: nowMs(), lastServingMs: isCertain ? this.#servingMs : Number.POSITIVE_INFINITY };
+    this.#reloadedMs.clear();
   }
 
   /** A deletion or compaction can mask a rebuild. */
@@ -43,10 +46,13 @@ export class LeasedKeyCheck {
     if (view.query.service === 'legacy' && view.output.unmarkedPolicy !== undefined) this.#checkKeyRetained(view);
     if (view.connectedMs < RECONNECT_MS) return;
     const { unmarkedPolicy } = view.output;
+    const reloadedMs = this.#reloadedMs.get(view) ?? nowMs();
+    this.#reloadedMs.set(view, reloadedMs);
     for (const port of view.ports ?? []) {
       if (port < LEADER_PORT_MIN) continue;
       const storedMs = this.#storedMs.get(`${view.query.service}:${port}`) ?? 0;
-      const isKept = unmarkedPolicy === 'guard' || (unmarkedPolicy === 'retain' && storedMs <= this.#rollback.atMs);
+      const isLost = this.#rollback.atMs >= 0 && storedMs < reloadedMs;
+      const isKept = unmarkedPolicy === 'guard' || (unmarkedPolicy === 'retain' && isLost);
       const goneMs = Math.min(view.connectedMs, nowMs() - Math.max(storedMs, this.#rollback.atMs));
       check(
         isKept ? goneMs < RECONNECT_MS + GUARD_MS : nowMs() - storedMs <= READER_UPDATE_MS,
