@@ -80,7 +80,10 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
       await expectServed('a.w.test', await importFor('*.w.test'));
       await until(async () => expect(await readStates(first)).toMatchObject({ '*.w.test': 'valid imported' }));
       await run('delete', '*.w.test');
-      for (const each of rig.balancers) await until(() => expect(handshake(each, 'b.w.test')).rejects.toThrow());
+      // Not `rejects`: Vitest reports a failed attempt in any concurrent test that ends while it is pending.
+      for (const each of rig.balancers) {
+        await until(async () => expect(await handshake(each, 'b.w.test').catch(() => 'rejected')).toBe('rejected'));
+      }
       await expectServed('own.w.test', own.serial);
       expect(await first.ask('own.w.test', '/', { ca: oddCa.cert })).toBe('web');
     },
