@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { HaproxyCounter } from '../../../confd/traffic/haproxy-counter.ts';
 
-const COLUMNS = ['pxname', 'svname', 'status', 'addr', 'hrsp_1xx', 'hrsp_2xx', 'hrsp_3xx', 'hrsp_4xx', 'hrsp_5xx'];
+const COLUMNS = 'pxname,svname,status,addr,hrsp_1xx,hrsp_2xx,hrsp_3xx,hrsp_4xx,hrsp_5xx,eresp,srv_abrt'.split(',');
 
 type Row = Readonly<Record<string, string | number>>;
 
@@ -48,5 +48,26 @@ describe("a route's successes in HAProxy", () => {
     const read = open();
     const ticks = [0, 5].map((ended) => read(server('a', { hrsp_2xx: 5 }), backend({ hrsp_2xx: ended })));
     expect(ticks.map((counts) => counts.get('web')?.successes)).toEqual([5, 0]);
+  });
+});
+
+describe("an instance's broken responses in HAProxy", () => {
+  it.each([
+    ['before', { eresp: 5 }],
+    ['after', { hrsp_2xx: 5, eresp: 5, srv_abrt: 5 }],
+  ])('count as one failed request each if they break %s the header', (_, cells) => {
+    const counts = open()(server('a', cells), backend({}));
+    expect(counts.get('web')?.servers.get('a')).toMatchObject({ requests: 5, failures: { response: 5 } });
+  });
+
+  it('also count as a success if the header arrived in an earlier tick', () => {
+    const read = open();
+    const ticks = [0, 1].map((broken) =>
+      read(server('a', { hrsp_2xx: 1, eresp: broken, srv_abrt: broken }), backend({})),
+    );
+    expect(ticks.map((counts) => counts.get('web')?.servers.get('a'))).toMatchObject([
+      { requests: 1, failures: { response: 0 } },
+      { requests: 1, failures: { response: 1 } },
+    ]);
   });
 });
