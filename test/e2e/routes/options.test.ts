@@ -222,8 +222,12 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
     const cookies = await Promise.all(
       Array.from({ length: 90 }, async () => (await send('pinned')).headers['set-cookie']![0]!.split(';')[0]!),
     );
-    const place = (via: Balancer) =>
-      Promise.all(cookies.map(async (cookie) => (await send('pinned', { via, headers: { cookie } })).seen.port));
+    // A burst can stall a proxy on a busy host past its connect timeout, which also moves a client.
+    const place = async (via: Balancer) => {
+      const placed: number[] = [];
+      for (const cookie of cookies) placed.push((await send('pinned', { via, headers: { cookie } })).seen.port);
+      return placed;
+    };
     const before = await place(first);
     expect([new Set(before).size, await place(balancers[1]!)]).toEqual([2, before]);
     const third = await track(apps.listen(createServer(describeRequest)));
