@@ -83,10 +83,12 @@ async function observe(haproxy: Haproxy, config: RandomConfig, upstreams: Upstre
       traffic: isUp && (await haproxy.request('/', { 'x-server': name })),
     };
   }
-  const paths = config.isDeterministic ? ['/a', '/bb', '/ccc', '/dddd'] : [];
+  const isEmpty = config.names.length === 0;
+  const paths = config.isDeterministic || isEmpty ? ['/a', '/bb', '/ccc', '/dddd'] : [];
   const routes: string[] = [];
   for (const path of paths) routes.push(await haproxy.request(path));
-  const backend = select(statistics.at(-1), ['svname', 'status', 'weight', 'act', 'bck']);
+  // HAProxy reports an empty backend as up, but as down while a removed server still has connections.
+  const backend = select(statistics.at(-1), ['svname', 'weight', 'act', 'bck', ...(isEmpty ? [] : ['status'])]);
   return { isChecked, backend, servers, routes };
 }
 
