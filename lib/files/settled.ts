@@ -12,7 +12,8 @@ const WAITS_MAX = 10;
 export async function waitUntilSettled(path: string): Promise<Stats> {
   for (let waits = 0; ; waits++) {
     const stats = await stat(path);
-    const ageMs = Date.now() - stats.mtimeMs;
+    // Truncated like `Date.now()`, or a file written in this millisecond would have a negative age.
+    const ageMs = Date.now() - Math.floor(stats.mtimeMs);
     // A file server's clock may be ahead.
     if (ageMs < 0 || ageMs >= SETTLE_MS || waits === WAITS_MAX) return stats;
     await sleep(SETTLE_MS - ageMs);

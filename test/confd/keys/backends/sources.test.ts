@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Redis } from 'ioredis';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { parseRedisNode } from '../../../../confd/cli/open-backends.ts';
 import { KEYS_MAX, KeyValueCollector, VALUE_BYTES_MAX } from '../../../../confd/keys/backends/backend.ts';
 import { variableNameToKey } from '../../../../confd/keys/backends/environment.ts';
@@ -200,8 +200,12 @@ describe('a file that is being written', () => {
   it('is read once it has stopped changing', async () => {
     const path = join(directory, 'values.yaml');
     await writeFile(path, 'a: 1\n');
-    const { mtimeMs } = await waitUntilSettled(path);
-    expect(Date.now() - mtimeMs).toBeGreaterThanOrEqual(SETTLE_MS);
+    // The file was written in the current millisecond, whose fraction `Date.now()` omits.
+    const writtenMs = Date.now();
+    await utimes(path, new Date(), (writtenMs + 0.5) / 1000);
+    const clock = vi.spyOn(Date, 'now').mockReturnValueOnce(writtenMs);
+    await waitUntilSettled(path).finally(() => clock.mockRestore());
+    expect(Date.now() - writtenMs).toBeGreaterThanOrEqual(SETTLE_MS);
     // A file server's clock may be ahead of ours.
     await utimes(path, new Date(), new Date(Date.now() + 3_600_000));
     expect((await waitUntilSettled(path)).size).toBe(5);
