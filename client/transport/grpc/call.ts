@@ -30,6 +30,7 @@ export class Call {
   readonly #stream: ClientHttp2Stream;
   readonly #options: CallOptions;
   readonly #events: CallEvents;
+  readonly #startedMs = Date.now();
   readonly #deadlineTimer: NodeJS.Timeout | undefined;
   #outcome: CallOutcome | undefined;
   #isFinished = false;
@@ -108,14 +109,11 @@ export class Call {
   }
 
   #startDeadlineTimer(deadline = Number.POSITIVE_INFINITY): NodeJS.Timeout | undefined {
-    const started = Date.now();
-    if (deadline - started > TIMER_MS_MAX) return undefined;
-    const expire = (): void => {
-      const text = `no response within ${((Date.now() - started) / 1_000).toFixed(3)} s`;
-      this.#abort(new GrpcError(GrpcStatus.DEADLINE_EXCEEDED, text));
-    };
+    const remainingMs = deadline - this.#startedMs;
+    if (remainingMs > TIMER_MS_MAX) return undefined;
+    const expire = (): void => this.#abort(this.#createTimeoutError());
     // After a process stall, timers run before sockets are read, so give a pending response a chance to arrive.
-    return setTimeout(() => setImmediate(expire), Math.max(0, deadline - started));
+    return setTimeout(() => setImmediate(expire), Math.max(0, remainingMs));
   }
 
   /** Aborts the call from the client side. */
@@ -132,11 +130,20 @@ export class Call {
     this.#events.ended(outcome === 'ok' ? undefined : outcome);
   }
 
+  #createTimeoutError(): GrpcError {
+    const text = `no response within ${((Date.now() - this.#startedMs) / 1_000).toFixed(3)} s`;
+    return new GrpcError(GrpcStatus.DEADLINE_EXCEEDED, text);
+  }
+
   /** Returns the error for a stream that closed prematurely. */
   #createStreamLostError(): GrpcError {
     const { rstCode, id } = this.#stream;
     const reason = this.#options.getDisconnectReason();
-    if (reason === undefined) return streamResetError(rstCode);
+    if (reason === undefined) {
+      // etcd cancels the stream at the deadline, and on a busy client that can precede the deadline timer.
+      const isOverdue = Date.now() >= (this.#options.deadline ?? Number.POSITIVE_INFINITY);
+      return rstCode === constants.NGHTTP2_CANCEL && isOverdue ? this.#createTimeoutError() : streamResetError(rstCode);
+    }
     // A stream without an ID was never sent.
     const unhandled = id === undefined || rstCode === constants.NGHTTP2_REFUSED_STREAM;
     return new GrpcError(GrpcStatus.UNAVAILABLE, reason, { unhandled });

@@ -7,7 +7,7 @@ import { TIER } from '../../support/tier.ts';
 const etcd = findPeer('etcd');
 
 describe.skipIf(etcd === undefined || TIER !== 'soak')(
-  'client against a three-member Debian etcd cluster behind faulty proxies (apt-get install etcd-server)',
+  'client against a three-member etcd cluster behind faulty proxies',
   () => {
     threeMembersSuite(() => startEtcdCluster(3, etcd));
   },

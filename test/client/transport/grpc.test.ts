@@ -1,5 +1,6 @@
 import { createServer as createHttpServer } from 'node:http';
 import {
+  constants,
   createServer as createHttp2Server,
   type IncomingHttpHeaders,
   type OutgoingHttpHeaders,
@@ -7,7 +8,7 @@ import {
 } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import fc from 'fast-check';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Channel, type ChannelOptions } from '../../../client/transport/grpc/channel.ts';
 import { GrpcError } from '../../../client/transport/grpc/grpc-error.ts';
 import { MessageStream } from '../../../client/transport/grpc/message-stream.ts';
@@ -180,6 +181,23 @@ describe('a unary call', () => {
     const late = await toOutcome(channel.unary({ ...request, deadline }, Buffer.alloc(0)));
     expect(late).toMatchObject({ status: 4, message: expect.stringMatching(/^no response within \d+\.\d{3} s$/) });
     expect(seen[0]!['grpc-timeout']).toMatch(/^\d{1,3}m$/);
+  });
+
+  it.for([
+    [constants.NGHTTP2_CANCEL, -1, { status: 1, unhandled: false }],
+    [constants.NGHTTP2_CANCEL, 0, { status: 4, unhandled: false }],
+    [constants.NGHTTP2_CANCEL, 1_000, { status: 4, unhandled: false }],
+    [constants.NGHTTP2_REFUSED_STREAM, 1_000, { status: 14, unhandled: true }],
+  ] as const)('reports a reset with code %i, %i ms after its deadline, as %o', async ([code, lateMs, expected]) => {
+    const deadline = Date.now() + 600_000;
+    cleanups.push(() => vi.useRealTimers());
+    const server = createGrpcServer((stream) => {
+      // Only the clock advances, so the reset arrives before the client's timer fires, as it does after a stall.
+      vi.setSystemTime(deadline + lateMs);
+      stream.close(code);
+    });
+    const channel = await openChannel(await listen(server));
+    expect(await toOutcome(channel.unary({ ...request, deadline }, Buffer.alloc(0)))).toMatchObject(expected);
   });
 
   it('is sent in order in a burst of thousands, although the earlier calls block', async () => {
