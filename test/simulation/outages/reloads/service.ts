@@ -53,6 +53,8 @@ export class Service {
   readonly #changedMs = new Map<ResourceSpec, number>();
   readonly #requestedContents = new Set<string>();
   #editedMs = Number.NEGATIVE_INFINITY;
+  /** How many resources may still have to confirm the files that an earlier renderer left. */
+  #unconfirmedCount = 0;
 
   constructor(resources: readonly ResourceSpec[], root: string, prng: Prng, note: (text: string) => void) {
     this.spec = resources[0]!.service;
@@ -118,6 +120,9 @@ export class Service {
   noteRendererExit(): void {
     this.#requested = undefined;
     this.#changedMs.clear();
+    // Exception: a resource that waits for its turn confirms its files late, possibly after another one's reload.
+    if (this.spec.confirmation !== 'none')
+      this.#unconfirmedCount = this.resources.filter(({ takesTurns }) => takesTurns).length;
     this.#retries.noteRendererExit(!listFiles(this.directory).some((name) => name.endsWith('-pending')));
     this.#child = undefined;
     if (isChild(this.spec)) this.loaded = undefined;
@@ -207,7 +212,8 @@ export class Service {
     const unchecked = this.listUnchecked(disk).join(', ');
     check(unchecked === '', 'unchecked', () => `${this.spec.name} is asked to load ${unchecked} unchecked`);
     const isRepeat = files === this.#requested && nowMs() - this.#editedMs > REPEAT_MS_MAX;
-    check(!isRepeat, 'needless', () => `${this.spec.name} is asked to load ${files} again`);
+    if (isRepeat)
+      check(this.#unconfirmedCount-- > 0, 'needless', () => `${this.spec.name} is asked to load ${files} again`);
     this.#requested = files;
     this.requestsMs.push(nowMs());
     // A child also loads its files when it is restarted after a crash.
