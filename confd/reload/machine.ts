@@ -15,9 +15,9 @@
  *                                          v
  *                                        outage
  *
- * Sets with `rollback` are restored to the files that the service last loaded, and other sets only from an edit to the
- * files before it. If nothing is restored, the first failure is already an outage. A minimum interval delays reloads,
- * but neither new writes nor a rollback.
+ * Sets with `rollback` are restored to the files that the service last loaded, and so are the sets of a rollout except
+ * during an outage. Other sets are restored only from an edit to the files before it. If nothing is restored, the first
+ * failure is already an outage. A minimum interval delays reloads, but neither new writes nor a rollback.
  *
  * Retries (retries.ts):
  *
@@ -84,6 +84,8 @@ export interface Policy extends RetryTiming {
 
 export interface SetOptions {
   readonly rollback: boolean;
+  /** Restores the set even without `rollback`, until an outage shows that the previous files do not work either. */
+  readonly triesPrevious: boolean;
   /** Whether the `write` step includes a check of the files in place. */
   readonly checksInPlace: boolean;
   readonly minReloadIntervalMs: number;
@@ -421,7 +423,9 @@ function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: P
   if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs);
   // After a failed write, the files on disk may still be those of an edit.
   const mayBeEdit = ({ written }: SetState): boolean => written === undefined || written.edit !== undefined;
-  const sets = selectSets(state, (each, set) => reloaded.has(set) && (each.options.rollback || mayBeEdit(each)));
+  const isRestored = (each: SetState): boolean =>
+    each.options.rollback || (each.options.triesPrevious && state.outage === undefined) || mayBeEdit(each);
+  const sets = selectSets(state, (each, set) => reloaded.has(set) && isRestored(each));
   const begun = {
     failure,
     sinceMs: state.lastReloadMs,

@@ -12,6 +12,7 @@ import type { SetStatus } from '../reload/set-status.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { CheckError } from '../targets/file-check.ts';
 import { GuardError } from '../targets/guards.ts';
+import { exists } from '../targets/target.ts';
 import type { StagedFile } from '../targets/target-file.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ConcurrencyLimiter } from './concurrency-limiter.ts';
@@ -62,6 +63,8 @@ export class FileSet {
   readonly id = String(++lastId);
   /** Undefined once the service has loaded the last offer. */
   status: SetStatus | undefined;
+  /** With `takesTurns`, whether a rollback would restore files instead of removing them, as it would on a new host. */
+  hasPreviousFiles = false;
   readonly #resource: Resource;
   readonly #listUnits: () => readonly RenderUnit[];
   readonly #settings: FileSetSettings;
@@ -123,6 +126,9 @@ export class FileSet {
     if (!this.#isUnchecked && found.some(({ isPending, hasPrevious }) => isPending && !hasPrevious))
       await this.#removePrevious();
     if (this.#isUnchecked || (takesTurns && this.disk === 'pending')) await this.restore();
+    if (!takesTurns) return;
+    const arePresent = await Promise.all(units.map(({ file }) => exists(file.dest).catch(() => false)));
+    this.hasPreviousFiles = arePresent.every(Boolean);
   }
 
   async stage(candidate: Candidate): Promise<SetResult> {
@@ -185,6 +191,7 @@ export class FileSet {
   /** Called when the service has loaded the files on disk. `rejected` has failed on its own and was rolled back. */
   async commit(isConfirmed: boolean, rejected?: Candidate): Promise<void> {
     const { pendingUnits } = this;
+    this.hasPreviousFiles = true;
     await this.#settings.applySlots.run(async () => {
       if (pendingUnits.length > 1) await this.#removePrevious();
       for (const unit of pendingUnits) await unit.commit(isConfirmed);

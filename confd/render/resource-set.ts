@@ -337,6 +337,7 @@ export class ResourceSet {
     const options = {
       // During a turn, a rollback also shows whether another resource's files have caused the failure.
       rollback: !this.pacing?.isTargetFinal && (reload.rollback || this.pacing?.isVerifying === true),
+      triesPrevious: this.pacing !== undefined && files.hasPreviousFiles,
       checksInPlace: checkCommand !== undefined,
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };

@@ -23,6 +23,12 @@ const POLICY: Policy = {
 const DAY_MS = 86_400_000;
 const hasNoBadFile = (files: ReadonlyMap<string, string>) => ![...files.values()].some((id) => id.startsWith('bad'));
 
+interface GroupOptions {
+  rollback: boolean;
+  isHarmful: boolean;
+  triesPrevious?: boolean;
+}
+
 /** Runs the machine with steps that take no time, except for `reloadMs`. A set is named `resource/file`. */
 class Group {
   state = INITIAL_STATE;
@@ -34,19 +40,24 @@ class Group {
   readonly #accepts;
   readonly #options;
 
-  constructor(accepts = hasNoBadFile, options = { rollback: true, isHarmful: false }) {
+  constructor(accepts = hasNoBadFile, options: GroupOptions = { rollback: true, isHarmful: false }) {
     this.#accepts = accepts;
     this.#options = options;
   }
 
   /** With `edit`, each set also gets the fallback. The trigger follows a colon in the content. */
   offer(contents: Record<string, string>, edit?: string, fallback = 'old'): void {
-    const options = { rollback: this.#options.rollback, checksInPlace: false, minReloadIntervalMs: 0 };
+    const { rollback, triesPrevious = false } = this.#options;
+    const options = { rollback, triesPrevious, checksInPlace: false, minReloadIntervalMs: 0 };
     const offers = Object.entries(contents).map(([set, id]) => {
       const latest = { set, resource: set.split('/')[0]!, id, edit, trigger: id.split(':')[1] };
       return { set, options, candidates: edit ? [latest, { ...latest, id: fallback, edit: undefined }] : [latest] };
     });
     this.run({ kind: 'offer', offers });
+  }
+
+  readFile(set: string): string | undefined {
+    return this.#disk.get(set);
   }
 
   run(first: GroupEvent): void {
@@ -260,7 +271,7 @@ describe('bisection', () => {
 
   it('keeps files that failed in an earlier run apart, whether or not they have changed', () => {
     const group = new Group();
-    const options = { rollback: true, checksInPlace: false, minReloadIntervalMs: 0 };
+    const options = { rollback: true, triesPrevious: false, checksInPlace: false, minReloadIntervalMs: 0 };
     const offer = (set: string, id: string, rejection?: 'same' | 'changed') => {
       return { set, options, rejection, candidates: [{ set, resource: 'sites', id, edit: undefined }] };
     };
@@ -328,5 +339,38 @@ describe('an outage', () => {
     group.wait(70_000);
     group.run({ kind: 'service-replaced' });
     expect(group.failuresMs).toEqual([...expected, 70_000]);
+  });
+});
+
+describe('a set that takes turns, without `rollback`', () => {
+  function createGroup(accepts = hasNoBadFile): Group {
+    const group = new Group(accepts, { rollback: false, isHarmful: false, triesPrevious: true });
+    group.offer({ 'a/x': 'old' });
+    return group;
+  }
+
+  it('is rolled back if the previous files work', () => {
+    const group = createGroup();
+    group.offer({ 'a/x': 'bad' });
+    expect(group.readFile('a/x')).toBe('old');
+    group.wait(DAY_MS);
+    expect(group.readFile('a/x')).toBe('old');
+    expect(group.failuresMs.length).toBeLessThanOrEqual(6 + 24);
+  });
+
+  it('tries the previous files once, and then retries only the new ones until the service recovers', () => {
+    let isDown = false;
+    const attempts: (string | undefined)[] = [];
+    const group = createGroup((files) => {
+      if (isDown) attempts.push(files.get('a/x'));
+      return !isDown;
+    });
+    isDown = true;
+    group.offer({ 'a/x': 'new' });
+    group.wait(10_000);
+    expect(attempts).toEqual(['new', 'old', 'new', 'new', 'new']);
+    isDown = false;
+    group.wait(POLICY.fastBackoff.maxMs);
+    expect(group.loaded.get('a/x')).toBe('new');
   });
 });

@@ -36,6 +36,8 @@ export class Checker {
   #faultMs = 0;
   #fleetFaultMs = Number.NEGATIVE_INFINITY;
   #blockedMs = 0;
+  /** Whether a rollout's bad file has been in place since a fault, which can make the previous files fail too. */
+  #isStranded = false;
   #checkedMs = 0;
   #crowdedMs = Number.NEGATIVE_INFINITY;
   /** The number of the newest template version that the service has loaded for each file. */
@@ -62,6 +64,9 @@ export class Checker {
     if (this.#countBadFiles() > BAD_CHANGES_MAX) this.#crowdedMs = nowMs();
     if (isFaulty(host)) this.#faultMs = nowMs();
     if (this.#hosts.some(isFaulty)) this.#fleetFaultMs = nowMs();
+    this.#isStranded =
+      (this.#isStranded || isFaulty(host)) &&
+      [...service.disk].some(([file, text]) => service.findResource(file).takesTurns && !isLoadable(text));
     if (this.#isBlocked()) this.#blockedMs = nowMs();
     if (service.listUnchecked(service.disk).length === 0) this.#checkedMs = nowMs();
     check(
@@ -116,7 +121,9 @@ export class Checker {
           versions.at(-1)!.text !== undefined && listItemFiles(resource, item).some((file) => !service.disk.has(file)),
       );
     return (
-      hasBadFile || (isChild(service.spec) && service.loaded === undefined && service.resources.some(isIncomplete))
+      this.#isStranded ||
+      hasBadFile ||
+      (isChild(service.spec) && service.loaded === undefined && service.resources.some(isIncomplete))
     );
   }
 

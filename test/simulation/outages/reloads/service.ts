@@ -113,6 +113,8 @@ export class Service {
 
   noteResourceEdit(): void {
     this.#editedMs = nowMs();
+    // Exception: while a resource is being replaced, its minimum interval does not delay another one's reload.
+    this.#changedMs.clear();
     this.#retries.reset();
   }
 
