@@ -20,6 +20,7 @@
  * 4. `previous` always refers to values that the instance ran before the rollout, never those of an unfinished turn.
  * 5. An instance that was unhealthy before the change never halts the rollout.
  *    It returns to its previous values if an untested change does not cure it, and ends on the new ones if neither do.
+ *    If it exits with both, it alternates between them.
  * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
  * 7. A finding halts the rollout only if it is clearly worse than any that the instance had before it was healthy with
  *    the new values. It does so at most once per turn, and never if the turn leads back to earlier values.
@@ -28,7 +29,14 @@
 import { isClearlyHigher } from '../traffic/judge.ts';
 import { isCanaryTrack, type RolloutChange } from './change.ts';
 import type { Blame } from './findings.ts';
-import { guardsAvailability, PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
+import {
+  CURE_RETRY_MS,
+  guardsAvailability,
+  PROBATION_MS,
+  QUICK_HEALTHY_MS,
+  RETRY_DELAY_MS,
+  type RolloutPolicy,
+} from './policy.ts';
 
 /** The values that an application runs with. */
 export interface ValueSet {
@@ -243,7 +251,7 @@ export function transition<V extends ValueSet>(
     case 'exited':
       return state.startedMs === undefined
         ? state
-        : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event));
+        : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event, nowMs));
     case 'tick':
       return tick(state, policy, nowMs);
     case 'halt-recorded':
@@ -440,10 +448,16 @@ function attributeExit<V extends ValueSet>(
  */
 function recoverFromExit<V extends ValueSet>(
   state: InstanceRolloutState<V>,
-  { isClean, isHalted }: ApplicationExit,
+  { isClean, isHalted, isInconclusive }: ApplicationExit,
+  nowMs: number,
 ): InstanceRolloutState<V> {
   const { phase, target, wanted, failure } = state;
-  if (isClean || wanted.id === target.id || wanted.id === failure?.values.id) return giveUp(state);
+  if (isClean || wanted.id === target.id) return giveUp(state);
+  if (wanted.id === failure?.values.id) {
+    if (failure.halt !== 'none' || failure.isInconclusive || isInconclusive) return giveUp(state);
+    // The application exits with both values, so either may turn out to be the ones that work.
+    return { ...giveUp(state), failure: { ...failure, isInconclusive: true }, wantedSinceMs: nowMs + CURE_RETRY_MS };
+  }
   if (phase.kind === 'starting' && phase.isFallback)
     return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });
   return isHalted ? giveUp(state) : moveToTarget(state, wanted, { kind: 'curing', previous: target });

@@ -111,6 +111,22 @@ it('returns to the previous values if an untested change cures nothing, and ends
   expect(decide(...reverted, deadline, ...cure, deadline)).toEqual(['b', 'stay']);
 });
 
+it('alternates between the previous and the new values while the application exits with both', () => {
+  const exit = { kind: 'exited', reason: 'exited', isClean: false, isRollingOut: false, isHalted: false } as const;
+  const started = { kind: 'started' } as const;
+  const reverted = [{ kind: 'offer', values: b2 }, exit, started, exit, started] as const;
+  const decide = (waitMs: number, ...steps: Parameters<typeof run>[1][]) => {
+    const state = run(a1, ...steps);
+    return [state.target.id, decideAction(state, GROUP, POLICY, POLICY.minHealthyMs + waitMs).kind];
+  };
+  expect(decide(3_600_000, ...reverted, { ...exit, isInconclusive: true })).toEqual(['a', 'stay']);
+  expect(decide(29_999, ...reverted, exit)).toEqual(['a', 'stay']);
+  expect(decide(30_000, ...reverted, exit, 20_000, exit)).toEqual(['a', 'cure']);
+  const retried = [...reverted, exit, 30_000, { kind: 'cure', isHalted: false }, started, exit, started, exit] as const;
+  expect(decide(59_999, ...retried)).toEqual(['a', 'stay']);
+  expect(decide(60_000, ...retried)).toEqual(['a', 'cure']);
+});
+
 it('restarts an unhealthy instance at once and for good with a minimum of 0', () => {
   const policy = { ...POLICY, minAvailable: 0 };
   const failing = run(a1, { kind: 'offer', values: b2 }, 1, { kind: 'health', isHealthy: false });
