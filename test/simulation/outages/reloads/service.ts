@@ -55,6 +55,8 @@ export class Service {
   #editedMs = Number.NEGATIVE_INFINITY;
   /** How many resources may still have to confirm the files that an earlier renderer left. */
   #unconfirmedCount = 0;
+  /** The files that a killed renderer wrote for a rollout and the service has rejected, until they are replaced. */
+  readonly #abandoned = new Map<string, string>();
 
   constructor(resources: readonly ResourceSpec[], root: string, prng: Prng, note: (text: string) => void) {
     this.spec = resources[0]!.service;
@@ -93,6 +95,7 @@ export class Service {
 
   /** A service can restart at any time, so a change that is reverted before its reload still needs one. */
   observeDisk(): void {
+    for (const [file, text] of this.#abandoned) if (this.disk.get(file) !== text) this.#abandoned.delete(file);
     if (this.#requested === undefined) return;
     const { disk } = this;
     if (formatFiles(disk) !== this.#requested && this.listUnchecked(disk).length === 0) this.#requested = undefined;
@@ -108,6 +111,7 @@ export class Service {
 
   /** Exception: a file is no longer kept apart once its check or write has failed. */
   noteFailedWrite(): void {
+    this.#abandoned.clear();
     this.#retries.reset();
   }
 
@@ -128,6 +132,10 @@ export class Service {
     this.#retries.noteRendererExit(!listFiles(this.directory).some((name) => name.endsWith('-pending')));
     this.#child = undefined;
     if (isChild(this.spec)) this.loaded = undefined;
+    else
+      for (const [file, text] of this.disk)
+        if (this.findResource(file).takesTurns && !isLoadable(text) && this.loaded!.has(file))
+          this.#abandoned.set(file, text);
   }
 
   /** Starts one of the commands in layout.ts. */
@@ -213,6 +221,8 @@ export class Service {
     this.#note(`is asked to load ${files} (${how})`);
     const unchecked = this.listUnchecked(disk).join(', ');
     check(unchecked === '', 'unchecked', () => `${this.spec.name} is asked to load ${unchecked} unchecked`);
+    const abandoned = [...this.#abandoned].find(([file, text]) => disk.get(file) === text)?.[0];
+    check(abandoned === undefined, 'abandoned', () => `${this.spec.name} is asked to load ${abandoned} after its turn`);
     const isRepeat = files === this.#requested && nowMs() - this.#editedMs > REPEAT_MS_MAX;
     if (isRepeat)
       check(this.#unconfirmedCount-- > 0, 'needless', () => `${this.spec.name} is asked to load ${files} again`);
