@@ -2,6 +2,7 @@
 
 import { relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { sleep } from '../../lib/async/wait.ts';
 import { isMountInternal } from '../../lib/files/settled.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { DependencyIndex } from '../keys/dependency-index.ts';
@@ -17,6 +18,8 @@ import { type GroupSettings, ReloadGroup } from './reload-group.ts';
 import type { RendererOptions } from './renderer-options.ts';
 import type { ResourceSet } from './resource-set.ts';
 import type { KeyReader } from './unit-types.ts';
+
+const TURN_CHECK_MS = 50;
 
 export interface GroupedResource {
   readonly set: ResourceSet;
@@ -38,6 +41,8 @@ export class ActiveResources {
   readonly #rolloutSets = new Map<string, GroupedResource>();
   readonly #groups = new Map<string, ReloadGroup>();
   readonly #pendingCloses = new Set<Promise<void>>();
+  /** The IDs of the resources whose edit waits for the end of a turn. */
+  #deferredEdits: ReadonlySet<string> = new Set();
 
   constructor(options: Pick<RendererOptions, 'confDir' | 'log' | 'children' | 'accepted'>) {
     this.#log = options.log;
@@ -57,6 +62,11 @@ export class ActiveResources {
     return this.entries.map(({ set }) => set);
   }
 
+  /** Whether {@link removeOutdated} must be called again. */
+  get hasDeferredEdits(): boolean {
+    return this.#deferredEdits.size > 0;
+  }
+
   /** Returns the definition in use, if the resource takes part in rollouts. */
   findRolloutResource(id: string): Resource | undefined {
     return this.#rolloutSets.get(id)?.set.resource;
@@ -64,20 +74,28 @@ export class ActiveResources {
 
   /**
    * Removes the resources that differ from `resources` or are missing from it, and resolves once their files have been
-   * handed over. A resource whose file is in `unusable` keeps its last valid definition.
+   * handed over. A resource whose file is in `unusable` keeps its last valid definition. So does one that must
+   * finish its turn, because its successor would know neither the turn nor the previous files.
    */
   removeOutdated(resources: readonly Resource[], unusable: ReadonlySet<string>): Promise<unknown> {
     const desired = new Map(resources.map((resource) => [resource.id, resource]));
     const removals: Promise<void>[] = [];
+    const deferred = new Set<string>();
     for (const [id, { set, group }] of this.#resourceSets) {
       const resource = desired.get(id);
       const { file } = set.resource;
       if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
+      if (resource?.rollout !== undefined && set.mustFinishTurn) {
+        if (!this.#deferredEdits.has(id)) this.#log.info({ resource: file }, "the edit applies after this host's turn");
+        deferred.add(id);
+        continue;
+      }
       this.#resourceSets.delete(id);
       this.#rolloutSets.delete(id);
       removals.push(group.remove(set));
       this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
+    this.#deferredEdits = deferred;
     const dests = new Set(resources.flatMap((resource) => resource.templates.map(({ dest }) => dest)));
     return Promise.all([...removals, ...Array.from(this.#groups.values(), (group) => group.handOver(dests))]);
   }
@@ -168,6 +186,21 @@ export class ActiveResources {
     for (const { set, group } of this.#resourceSets.values()) {
       if (mounted || set.resource.templates.some(isAffected)) group.schedule(set);
     }
+  }
+
+  /**
+   * Waits for the turns of the services that outlive the renderer. `stopping` fires if the whole process stops, and
+   * with it every child.
+   */
+  async finishTurns(stopping: AbortSignal | undefined): Promise<void> {
+    const sets = Array.from(this.#rolloutSets.values(), ({ set }) => set);
+    const isAwaited = ({ mustFinishTurn, reload }: ResourceSet): boolean =>
+      mustFinishTurn && !(reload.action?.kind === 'child' && (this.#ownsChildren || stopping?.aborted));
+    for (const { pacing } of sets) pacing!.freeze();
+    const advice = stopping?.aborted ? '; send a second signal to abandon it and halt the rollout' : '';
+    for (const { resource } of sets.filter(isAwaited))
+      this.#log.info({ resource: resource.file }, `waiting for this host's turn to finish${advice}`);
+    while (sets.some(isAwaited)) await sleep(TURN_CHECK_MS);
   }
 
   async close(): Promise<void> {

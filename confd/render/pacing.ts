@@ -70,6 +70,7 @@ export class Pacing {
   readonly #closed = new AbortController();
   #latestOffer: Offer<Content> | undefined;
   #isStarted = false;
+  #isFrozen = false;
   /** ID of the admitted target. Cleared once it has been loaded or has failed. */
   #admittedId: string | undefined;
   /** Why the latest values failed. The message can quote them, so rollout records include only the stage. */
@@ -152,6 +153,12 @@ export class Pacing {
     return kind === 'restarting' || kind === 'curing';
   }
 
+  /** Whether this host's turn has yet to confirm its files, or to restore the previous ones. */
+  get isTurnUndecided(): boolean {
+    const kind = this.#isStarted ? this.#rollout.state.phase.kind : undefined;
+    return kind === 'restarting' || (kind === 'recovering' && this.isTargetDue);
+  }
+
   /** Releases of the files on disk, while the service is using those files instead of the last render. */
   get deferredReleases(): Origin['releases'] | undefined {
     const isWaiting = this.isDeferring && !this.isVerifying && this.#rollout.state.health.kind === 'healthy';
@@ -191,7 +198,12 @@ export class Pacing {
       canaries.length === 0 ? revision : Math.max(revision, this.#settings.mirror.releases!.canaryRevision);
     const origin = { revision: latest, releases, local, canaries: canaries.map(({ prefix }) => prefix) };
     this.#latestOffer = { id: identifyFiles(files), payload: { files, releases }, origin };
-    if (this.#isStarted) this.#rollout.offer(this.#latestOffer);
+    if (this.#isStarted && !this.#isFrozen) this.#rollout.offer(this.#latestOffer);
+  }
+
+  /** Ignores all later changes, so that they cannot prolong a turn. */
+  freeze(): void {
+    this.#isFrozen = true;
   }
 
   /** Joins the rollout after the first complete render. */

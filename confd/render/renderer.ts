@@ -36,6 +36,8 @@ export const APPLY_CONCURRENCY_MAX = 16;
 export const RELOAD_CONCURRENCY_MAX = 16;
 /** Debounce delay before conf.d is re-read, because several files often change together. */
 const DEFINITIONS_WAIT_MS = 50;
+/** Interval for retrying an edit that waits for the end of a turn. */
+const DEFERRED_EDIT_CHECK_MS = 1_000;
 /** Interval for checking whether the first renders are complete. */
 const READY_CHECK_MS = 50;
 
@@ -107,7 +109,7 @@ export class Renderer {
     }
   }
 
-  /** Keeps all targets up to date until `signal` fires. Resolves once all in-flight reloads have finished. */
+  /** Keeps all targets up to date until `signal` fires. Resolves once all in-flight reloads and turns have finished. */
   async run(options: RunOptions, signal: AbortSignal): Promise<void> {
     const polling = options.mode === 'poll';
     const stopCollecting = await startOrphanReaper(this.#log);
@@ -115,16 +117,21 @@ export class Renderer {
     let timer: NodeJS.Timeout | undefined;
     let cycles: Promise<boolean> = Promise.resolve(true);
     const cycle = (reconcile: boolean): Promise<boolean> => {
-      cycles = cycles.then(() => this.#runCycle(mirror, reconcile || polling, signal));
+      cycles = cycles.then(async () => {
+        const listed = await this.#runCycle(mirror, reconcile || polling, signal);
+        if (this.#resources.hasDeferredEdits && !signal.aborted) scheduleCycle(DEFERRED_EDIT_CHECK_MS);
+        return listed;
+      });
       return cycles;
+    };
+    const scheduleCycle = (delayMs: number): void => {
+      clearTimeout(timer);
+      timer = setTimeout(() => void cycle(false), delayMs);
     };
     const watcher = await watchDirectories(
       this.#options,
       {
-        onResources: () => {
-          clearTimeout(timer);
-          timer = setTimeout(() => void cycle(false), DEFINITIONS_WAIT_MS);
-        },
+        onResources: () => scheduleCycle(DEFINITIONS_WAIT_MS),
         onTemplate: (path) => this.#resources.handleTemplateChange(path),
       },
       this.#log,
@@ -142,11 +149,12 @@ export class Renderer {
         if (listed) backoff.reset();
       }
     } finally {
-      stopCollecting();
       unwatchKeyFile?.();
       clearTimeout(timer);
       await watcher.close();
       await cycles;
+      await this.#resources.finishTurns(this.#options.stopping);
+      stopCollecting();
       await this.#resources.close();
       await Promise.all([mirror.close(), this.#catalog?.close()]);
     }

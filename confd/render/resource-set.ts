@@ -158,6 +158,13 @@ export class ResourceSet {
     return isJudging || (isTargetDue && this.#sets.every(({ disk }) => disk === 'loaded'));
   }
 
+  /** Whether closing the resource now would leave the service with files that its turn has not confirmed. */
+  get mustFinishTurn(): boolean {
+    // No files are offered while a template is broken, so the turn cannot continue.
+    const isStuck = this.pacing?.isTargetDue === true && this.#targets.some(({ failed }) => failed);
+    return this.pacing?.isTurnUndecided === true && !isStuck;
+  }
+
   /** Whether an earlier template version is in use because the latest is broken or was rejected. */
   get isUsingFallback(): boolean {
     return this.#targets.some((targets) => targets.isUsingFallback);

@@ -94,6 +94,32 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     expect(fleet.events.filter((line) => line.startsWith(waiting.name))).toEqual(started);
   });
 
+  it.for([
+    ['SIGTERM', 'reload_cmd'],
+    ['SIGHUP', 'exec_cmd'],
+    ['an edit', 'reload_cmd'],
+  ] as const)('finishes its turn despite %s, and restores the previous files (%s)', async ([cause, kind], context) => {
+    requirePeers(context, 'curl');
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    await fleet.add(kind, 1, { minHealthy: '1h', deadline: '1m' });
+    const [{ process: renderer, port }] = fleet.instances as [Instance];
+    await renderer.waitForLog('reloaded');
+    await fleet.publishOk('20');
+    await fleet.waitUntilServing('20');
+    await waitUntil(() => expect(renderer.stderr.match(/reloaded/g)).toHaveLength(2));
+
+    if (cause === 'an edit')
+      fleet.write('web-1/conf.d/web.toml', `${fleet.read('web-1/conf.d/web.toml')}\nbackup = true`);
+    else renderer.child.kill(cause);
+    await renderer.waitForLog("this host's turn");
+    await fetch(`http://127.0.0.1:${port}/crash`).catch(() => {});
+    await fleet.waitUntilServing('10');
+    await fleet.waitForStatus('halted', 'returned to its previous values');
+    if (cause === 'SIGTERM') expect(await renderer.exited).toBe(0);
+    if (cause === 'an edit') await renderer.waitForLog('resource updated');
+  });
+
   it('keeps its current files and command when an edit would take every host down', async (context) => {
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);

@@ -1,6 +1,6 @@
 // Usage: node program.cjs DIRECTORY NAME PORT START_MS
 // Serves its pool setting, read from $POOL or from a file. If faults/POOL exists, the process crashes or hangs at
-// startup instead, or fails every fifth request other than those for /pool.
+// startup instead, or fails every fifth request other than those for /pool. A request for /crash ends it.
 const { appendFileSync, existsSync, readFileSync, writeFileSync } = require('node:fs');
 const { createServer } = require('node:http');
 
@@ -13,6 +13,7 @@ const record = (event) => appendFileSync(`${directory}/events`, `${name} ${event
 let requestCount = 0;
 const server = createServer((request, response) => {
   if (request.url === '/pool') return response.end(pool);
+  if (request.url === '/crash') process.exit(3);
   if (fault === 'failing' && ++requestCount === 1) writeFileSync(`${directory}/first-request`, `${Date.now()}`);
   if (fault === 'failing' && requestCount % 5 === 0) response.writeHead(500).end();
   else setTimeout(() => response.end('ok'), 20);
