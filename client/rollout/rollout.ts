@@ -76,6 +76,8 @@ export interface RolloutOptions {
    * must check, and then call {@link Rollout.noteHealth}.
    */
   confirmHealth?(): boolean;
+  /** Whether a check is running or has just failed. The application is not stable until {@link Rollout.noteHealth} follows. */
+  isHealthInDoubt?(): boolean;
   /** Called when the application must be restarted with {@link Rollout.target}. */
   onRestart(): void;
   /** Called after every change of {@link Rollout.state} or {@link Rollout.halt}. */
@@ -412,7 +414,11 @@ export class Rollout<T> {
     clearTimeout(this.#timer);
     const dueMs = findNextTickMs(this.state, this.#options.policy);
     if (dueMs === undefined) return;
-    this.#timer = setTimeout(() => this.#dispatch({ kind: 'tick' }), Math.max(0, Math.ceil(dueMs - performance.now())));
+    this.#timer = setTimeout(() => this.#tick(), Math.max(0, Math.ceil(dueMs - performance.now())));
+  }
+
+  #tick(): void {
+    if (this.state.health.kind !== 'healthy' || !this.#options.isHealthInDoubt?.()) this.#dispatch({ kind: 'tick' });
   }
 
   #recordHalts(halts: readonly StoredHalt[]): void {

@@ -85,7 +85,7 @@ export class ActiveResources {
       const resource = desired.get(id);
       const { file } = set.resource;
       if (resource === undefined ? unusable.has(file) : isDeepStrictEqual(resource, set.resource)) continue;
-      if (resource?.rollout !== undefined && set.mustFinishTurn) {
+      if (resource !== undefined && set.mustFinishTurn) {
         if (!this.#deferredEdits.has(id)) this.#log.info({ resource: file }, "the edit applies after this host's turn");
         deferred.add(id);
         continue;
@@ -96,6 +96,7 @@ export class ActiveResources {
       this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
     this.#deferredEdits = deferred;
+    for (const [id, { set }] of this.#rolloutSets) set.pacing!.setFrozen(deferred.has(id));
     const dests = new Set(resources.flatMap((resource) => resource.templates.map(({ dest }) => dest)));
     return Promise.all([...removals, ...Array.from(this.#groups.values(), (group) => group.handOver(dests))]);
   }
@@ -196,7 +197,7 @@ export class ActiveResources {
     const sets = Array.from(this.#rolloutSets.values(), ({ set }) => set);
     const isAwaited = ({ mustFinishTurn, reload }: ResourceSet): boolean =>
       mustFinishTurn && !(reload.action?.kind === 'child' && (this.#ownsChildren || stopping?.aborted));
-    for (const { pacing } of sets) pacing!.freeze();
+    for (const { pacing } of sets) pacing!.setFrozen(true);
     const advice = stopping?.aborted ? '; send a second signal to abandon it and halt the rollout' : '';
     for (const { resource } of sets.filter(isAwaited))
       this.#log.info({ resource: resource.file }, `waiting for this host's turn to finish${advice}`);

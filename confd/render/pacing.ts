@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Offer, Origin } from '../../client/rollout/offer.ts';
 import { Rollout } from '../../client/rollout/rollout.ts';
-import { sleep } from '../../lib/async/wait.ts';
+import { sleep, withChildSignal, withTimeout } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { runCommand } from '../../lib/process/command.ts';
 import { isStable } from '../../model/rollouts/instance.ts';
@@ -25,6 +25,8 @@ import type { UnitSettings } from './unit-types.ts';
 const PROBE_INTERVAL_MS = 2_000;
 /** Consecutive probe failures before the service is considered unhealthy. */
 const PROBE_FAILURE_THRESHOLD = 2;
+/** Maximum time that probes can delay joining the rollout. */
+const JOIN_PROBE_TIMEOUT_MS = 10_000;
 
 export interface RolloutStore {
   readonly client: EtcdClient;
@@ -83,6 +85,8 @@ export class Pacing {
   #probeLoop: Promise<void> | undefined;
   /** Whether the running probe loop has a result, and its last one was a success. */
   #isProbePassing = false;
+  /** Whether a probe has started since the last success. */
+  #isHealthInDoubt = false;
   #probePassedMs = Number.NEGATIVE_INFINITY;
   /** When the rollout last asked whether the service is healthy. */
   #calledMs = Number.NEGATIVE_INFINITY;
@@ -104,6 +108,7 @@ export class Pacing {
       log: settings.log,
       logName: `the renderer on ${node}`,
       confirmHealth: () => this.#isHealthCurrent(),
+      isHealthInDoubt: () => this.#isHealthInDoubt,
       onRestart: () => queueMicrotask(() => host.onTarget()),
       onChange: () => {
         if (this.#isStarted) settings.onSettled();
@@ -201,9 +206,10 @@ export class Pacing {
     if (this.#isStarted && !this.#isFrozen) this.#rollout.offer(this.#latestOffer);
   }
 
-  /** Ignores all later changes, so that they cannot prolong a turn. */
-  freeze(): void {
-    this.#isFrozen = true;
+  /** Holds back later changes, so that they cannot prolong a turn. */
+  setFrozen(isFrozen: boolean): void {
+    if (this.#isFrozen && !isFrozen && this.#isStarted) this.#rollout.offer(this.#latestOffer!);
+    this.#isFrozen = isFrozen;
   }
 
   /** Joins the rollout after the first complete render. */
@@ -261,7 +267,9 @@ export class Pacing {
   async #start(newest: Offer<Content>): Promise<void> {
     const onDisk = await readFiles(this.#units, newest.payload.files, this.#settings).catch(() => undefined);
     const existing = onDisk && { id: onDisk.id, payload: { files: onDisk.files, releases: {} }, origin: undefined };
-    const isRunning = onDisk !== undefined && !onDisk.isReloadPending && this.#host.isServiceStarted();
+    const isLoaded = onDisk !== undefined && !onDisk.isReloadPending && this.#host.isServiceStarted();
+    // A service that is down has nothing to protect, and its failure must not halt the rollout.
+    const isRunning = isLoaded && (onDisk.id === newest.id || !(await this.#isServiceDown()));
     await this.#rollout.start(newest, {
       running: isRunning ? existing : undefined,
       loadFallback: async (baseline) => {
@@ -279,11 +287,27 @@ export class Pacing {
       },
     });
     this.#isStarted = true;
-    if (!isRunning) return;
+    if (!isLoaded || this.#rollout.state.target.id !== onDisk.id) return;
     this.#rollout.noteStarted();
     this.#confirmHealth(false);
     if (this.isDeferring)
       this.#log.info({ resource: this.#resource.file }, "the files will be updated in this host's turn");
+  }
+
+  async #isServiceDown(): Promise<boolean> {
+    const { probeCommand, probeTimeoutMs } = this.#resource.reload;
+    if (probeCommand === undefined) return false;
+    const keepsFailing = async (signal: AbortSignal): Promise<boolean> => {
+      for (let failures = 0; !signal.aborted; await sleep(PROBE_INTERVAL_MS, signal)) {
+        if ((await runCommand(probeCommand, probeTimeoutMs, signal)).ok) break;
+        if (++failures === PROBE_FAILURE_THRESHOLD) return true;
+      }
+      return false;
+    };
+    const isDown = await withChildSignal(this.#closed.signal, (signal) =>
+      withTimeout(keepsFailing(signal), JOIN_PROBE_TIMEOUT_MS, signal),
+    );
+    return isDown === true;
   }
 
   /** `isProbed` is true if the reload that just finished already ran the probe. */
@@ -321,11 +345,13 @@ export class Pacing {
       if (startedMs === undefined) continue;
       if (isStable(state) && performance.now() - startedMs >= PROBATION_MS && !this.#needsProbe()) return;
       const probedMs = performance.now();
+      this.#isHealthInDoubt = true;
       const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
       // The service may be healthy with its previous files, and the next retry reloads it.
       if (ok && this.#isFinalCure && !this.#isLoaded) continue;
       this.#isProbePassing = ok;
+      this.#isHealthInDoubt = !ok;
       if (ok) this.#probePassedMs = probedMs;
       // Another resource's reload can explain the failure.
       if (!ok && this.#host.hasReloadedSince(probedMs)) continue;

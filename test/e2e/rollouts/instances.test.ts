@@ -97,7 +97,7 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
   it.for([
     ['SIGTERM', 'reload_cmd'],
     ['SIGHUP', 'exec_cmd'],
-    ['an edit', 'reload_cmd'],
+    ['the removal of max_parallel', 'reload_cmd'],
   ] as const)('finishes its turn despite %s, and restores the previous files (%s)', async ([cause, kind], context) => {
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);
@@ -109,15 +109,45 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     await fleet.waitUntilServing('20');
     await waitUntil(() => expect(renderer.stderr.match(/reloaded/g)).toHaveLength(2));
 
-    if (cause === 'an edit')
-      fleet.write('web-1/conf.d/web.toml', `${fleet.read('web-1/conf.d/web.toml')}\nbackup = true`);
-    else renderer.child.kill(cause);
+    const file = 'web-1/conf.d/web.toml';
+    if (cause === 'SIGTERM' || cause === 'SIGHUP') renderer.child.kill(cause);
+    else fleet.write(file, fleet.read(file).replace(/max_parallel.*\nmin_healthy.*/, ''));
     await renderer.waitForLog("this host's turn");
     await fetch(`http://127.0.0.1:${port}/crash`).catch(() => {});
-    await fleet.waitUntilServing('10');
+    await waitUntil(() => expect(fleet.listInstancesByEvent('10')).toHaveLength(2));
     await fleet.waitForStatus('halted', 'returned to its previous values');
     if (cause === 'SIGTERM') expect(await renderer.exited).toBe(0);
-    if (cause === 'an edit') await renderer.waitForLog('resource updated');
+    else if (cause !== 'SIGHUP') await renderer.waitForLog('resource updated');
+  });
+
+  it('does not end its turn while a probe is hanging', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    // The reload's own probe passes. The next one outlasts min_healthy, and all later ones fail.
+    fleet.write(
+      'probe.sh',
+      `cd ${fleet.directory}
+      [ "$(cat web-1/pool)" = 10 ] || mkdir passed || { mkdir hung && sleep 8; false; }`,
+    );
+    const fields = `max_parallel = 1\nmin_healthy = "8s"\nprobe_cmd = "sh ${fleet.directory}/probe.sh"`;
+    await fleet.add('reload_cmd', 1, { fields: `${fields}\nprobe_cmd_timeout = "1m"` });
+    await fleet.waitUntilServing('10');
+    await fleet.publishOk('20');
+    await fleet.waitForStatus('halted', 'returned to its previous values');
+    await fleet.waitUntilServing('10');
+  });
+
+  it('keeps retrying the new files, without a halt, if the service was down when it started', async (context) => {
+    requirePeers(context, 'curl');
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('20');
+    fleet.write('web-1/pool', 'default');
+    for (const pool of ['default', '20']) fleet.setFault(pool, 'crashing');
+    await fleet.add('reload_cmd', 1, { deadline: '3s' });
+    await waitUntil(() => expect(fleet.listInstancesByEvent('20').length).toBeGreaterThan(1));
+    fleet.setFault('20', 'none');
+    await fleet.waitUntilSettled();
+    await fleet.waitUntilServing('20');
   });
 
   it('keeps its current files and command when an edit would take every host down', async (context) => {
