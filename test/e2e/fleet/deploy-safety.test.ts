@@ -197,6 +197,8 @@ describe.concurrent('service and node commands', () => {
       await eventually('the instance', async () => (await read(api, '/v1/health/service/web')).includes('a:web:81'));
       await deployment.waitForOutput('get --prefix /_roster/holds/instances/web/', /leases/);
       await owner.stop('SIGUSR2');
+      // On a busy machine, the node list may still show a hold from an earlier expiry.
+      await eventually('the hold', async () => (await read(api, '/health')).includes('holding'));
       await deployment.waitForOutput('node list', /holding 1 instance of web/);
       for (const port of [api, listen]) {
         expect(await read(port, '/metrics')).toContain('roster_reader_held_instances{service="web"} 1');
