@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Offer, Origin } from '../../client/rollout/offer.ts';
 import { Rollout } from '../../client/rollout/rollout.ts';
-import { sleep, withChildSignal, withTimeout } from '../../lib/async/wait.ts';
+import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { runCommand } from '../../lib/process/command.ts';
 import { isStable } from '../../model/rollouts/instance.ts';
@@ -25,8 +25,6 @@ import type { UnitSettings } from './unit-types.ts';
 const PROBE_INTERVAL_MS = 2_000;
 /** Consecutive probe failures before the service is considered unhealthy. */
 const PROBE_FAILURE_THRESHOLD = 2;
-/** Maximum time that probes can delay joining the rollout. */
-const JOIN_PROBE_TIMEOUT_MS = 10_000;
 
 export interface RolloutStore {
   readonly client: EtcdClient;
@@ -149,7 +147,12 @@ export class Pacing {
     if (!this.#isStarted) return false;
     const { phase, target } = this.#rollout.state;
     if (phase.kind === 'curing') return this.#isFinalCure || phase.previous.id === target.id;
-    return phase.kind === 'recovering';
+    return this.isRecovering;
+  }
+
+  /** Whether this host's turn has failed, and the service is returning to its previous files. */
+  get isRecovering(): boolean {
+    return this.#isStarted && this.#rollout.state.phase.kind === 'recovering';
   }
 
   /** Whether the service is still being verified against the files on disk. */
@@ -160,8 +163,7 @@ export class Pacing {
 
   /** Whether this host's turn has yet to confirm its files, or to restore the previous ones. */
   get isTurnUndecided(): boolean {
-    const kind = this.#isStarted ? this.#rollout.state.phase.kind : undefined;
-    return kind === 'restarting' || (kind === 'recovering' && this.isTargetDue);
+    return this.isRecovering ? this.isTargetDue : this.#isStarted && this.#rollout.state.phase.kind === 'restarting';
   }
 
   /** Releases of the files on disk, while the service is using those files instead of the last render. */
@@ -267,9 +269,7 @@ export class Pacing {
   async #start(newest: Offer<Content>): Promise<void> {
     const onDisk = await readFiles(this.#units, newest.payload.files, this.#settings).catch(() => undefined);
     const existing = onDisk && { id: onDisk.id, payload: { files: onDisk.files, releases: {} }, origin: undefined };
-    const isLoaded = onDisk !== undefined && !onDisk.isReloadPending && this.#host.isServiceStarted();
-    // A service that is down has nothing to protect, and its failure must not halt the rollout.
-    const isRunning = isLoaded && (onDisk.id === newest.id || !(await this.#isServiceDown()));
+    const isRunning = onDisk !== undefined && !onDisk.isReloadPending && this.#host.isServiceStarted();
     await this.#rollout.start(newest, {
       running: isRunning ? existing : undefined,
       loadFallback: async (baseline) => {
@@ -287,27 +287,11 @@ export class Pacing {
       },
     });
     this.#isStarted = true;
-    if (!isLoaded || this.#rollout.state.target.id !== onDisk.id) return;
+    if (!isRunning) return;
     this.#rollout.noteStarted();
     this.#confirmHealth(false);
     if (this.isDeferring)
       this.#log.info({ resource: this.#resource.file }, "the files will be updated in this host's turn");
-  }
-
-  async #isServiceDown(): Promise<boolean> {
-    const { probeCommand, probeTimeoutMs } = this.#resource.reload;
-    if (probeCommand === undefined) return false;
-    const keepsFailing = async (signal: AbortSignal): Promise<boolean> => {
-      for (let failures = 0; !signal.aborted; await sleep(PROBE_INTERVAL_MS, signal)) {
-        if ((await runCommand(probeCommand, probeTimeoutMs, signal)).ok) break;
-        if (++failures === PROBE_FAILURE_THRESHOLD) return true;
-      }
-      return false;
-    };
-    const isDown = await withChildSignal(this.#closed.signal, (signal) =>
-      withTimeout(keepsFailing(signal), JOIN_PROBE_TIMEOUT_MS, signal),
-    );
-    return isDown === true;
   }
 
   /** `isProbed` is true if the reload that just finished already ran the probe. */

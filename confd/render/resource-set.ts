@@ -344,7 +344,8 @@ export class ResourceSet {
     const options = {
       // During a turn, a rollback also shows whether another resource's files have caused the failure.
       rollback: !this.pacing?.isTargetFinal && (reload.rollback || this.pacing?.isVerifying === true),
-      triesPrevious: this.pacing !== undefined && files.hasPreviousFiles,
+      // After a failed turn, the files that the service last loaded can be the ones that failed.
+      triesPrevious: this.pacing?.isRecovering === false && files.hasPreviousFiles,
       checksInPlace: checkCommand !== undefined,
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };

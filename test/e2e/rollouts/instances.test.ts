@@ -137,17 +137,22 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     await fleet.waitUntilServing('10');
   });
 
-  it('keeps retrying the new files, without a halt, if the service was down when it started', async (context) => {
-    requirePeers(context, 'curl');
+  it('stays on the previous files after a failed turn, even if they fail too', async (context) => {
     const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    const probe = `probe_cmd = "test ! -e ${fleet.directory}/down"\nprobe_cmd_timeout = "5s"`;
+    await fleet.add('reload_cmd', 1, { fields: `max_parallel = 1\nmin_healthy = "1h"\n${probe}` });
+    const [{ process: renderer }] = fleet.instances as [Instance];
+    await renderer.waitForLog('reloaded');
     await fleet.publishOk('20');
-    fleet.write('web-1/pool', 'default');
-    for (const pool of ['default', '20']) fleet.setFault(pool, 'crashing');
-    await fleet.add('reload_cmd', 1, { deadline: '3s' });
-    await waitUntil(() => expect(fleet.listInstancesByEvent('20').length).toBeGreaterThan(1));
-    fleet.setFault('20', 'none');
-    await fleet.waitUntilSettled();
-    await fleet.waitUntilServing('20');
+    await waitUntil(() => expect(renderer.stderr.match(/reloaded/g)).toHaveLength(2));
+
+    renderer.child.kill('SIGTERM');
+    await renderer.waitForLog("this host's turn");
+    fleet.write('down', '');
+    await renderer.exited;
+    expect(fleet.read('web-1/pool')).toBe('10');
+    await fleet.waitUntilServing('10');
   });
 
   it('keeps its current files and command when an edit would take every host down', async (context) => {
