@@ -30,8 +30,8 @@ export class Checker {
   readonly #host: Host;
   readonly #hosts: readonly Host[];
   readonly #operator: Operator;
-  /** The resources that the running renderer has a good template version of. */
-  readonly #accepted = new Set<ResourceSpec>();
+  /** The files that the running renderer has a good template version for. */
+  readonly #accepted = new Set<string>();
   readonly #truthfulMs = new Map<ResourceSpec, number>();
   #faultMs = 0;
   #fleetFaultMs = Number.NEGATIVE_INFINITY;
@@ -112,7 +112,7 @@ export class Checker {
       const resource = service.findResource(file);
       const [template = '', value = ''] = content.split(' ');
       const isRestored = resource.rollback || resource.takesTurns;
-      return !isRestored && (!isLoadable(value) || (!isLoadable(template) && !this.#accepted.has(resource)));
+      return !isRestored && (!isLoadable(value) || (!isLoadable(template) && !this.#accepted.has(file)));
     });
     // Exception: `exec_cmd` starts only once all of its files exist.
     const isIncomplete = (resource: ResourceSpec) =>
@@ -140,7 +140,7 @@ export class Checker {
       const changedMs = Math.max(template.sinceMs, recent[0]!.sinceMs);
       for (const file of listItemFiles(resource, item)) {
         const [loadedTemplate, loadedValue] = service.loaded?.get(file)?.split(' ') ?? [];
-        if (loadedTemplate === template.text && inSync.has(file)) this.#accepted.add(resource);
+        if (loadedTemplate === template.text && inSync.has(file)) this.#accepted.add(file);
         if (this.#isRestarting || !recent.every(({ text }) => isGood(text))) continue;
         // Exception: a rollout halts on a bad template or a failed turn until the next change. Without a rollout, a bad
         // template is replaced by its last good version, if the renderer has one.
@@ -150,7 +150,7 @@ export class Checker {
           this.#blockedMs,
         );
         const mayHalt = !isGood(template.text) || changedMs < haltMs + ABANDONED_TURN_MS;
-        if (resource.takesTurns ? mayHalt : !isGood(template.text) && !this.#accepted.has(resource)) continue;
+        if (resource.takesTurns ? mayHalt : !isGood(template.text) && !this.#accepted.has(file)) continue;
         // Exception: with more than four bad files, bisection continues with backoff.
         if (changedMs < this.#crowdedMs + REACTION_MS) continue;
         const isLoaded =
