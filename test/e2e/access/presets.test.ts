@@ -44,7 +44,7 @@ function login(user: string) {
 beforeAll(async () => {
   store = await startEmbedded();
   fixture = new TestDeployment(store.endpoint);
-  for (const line of ['user add root:pw', 'auth enable']) await fixture.ctl(line);
+  for (const line of ['user add root:pw', 'auth enable']) await fixture.prepare(line);
   for (const [name, flags] of Object.entries(USERS)) await runOk(`user add ${name}:pw --preset ${flags}`);
 });
 afterAll(async () => {

@@ -24,7 +24,7 @@ export const USERS = Object.keys(listUsers('web'));
 
 /** Starts both teams. Everything that a team stores or reports contains `<team>-only`. */
 export async function startTeams(fixture: TestDeployment): Promise<void> {
-  for (const line of ['user add root:pw', 'auth enable']) await fixture.ctl(line);
+  for (const line of ['user add root:pw', 'auth enable']) await fixture.prepare(line);
   fixture.users = { operator: 'root:pw' };
   await startTeam(fixture, 'web', 'renderer');
   await startTeam(fixture, 'pay', 'any-renderer');

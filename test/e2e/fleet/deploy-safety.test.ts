@@ -33,7 +33,7 @@ function startRenderer(deployment: TestDeployment, templates: Record<string, str
 }
 
 async function put(deployment: TestDeployment, keys: Keys): Promise<void> {
-  for (const [key, value] of Object.entries(keys)) await deployment.ctl(['put', key, value]);
+  for (const [key, value] of Object.entries(keys)) await deployment.prepare(['put', key, value]);
 }
 
 const readOutput = async (deployment: TestDeployment, line: string): Promise<string> =>

@@ -42,6 +42,13 @@ export class TestDeployment {
     return rosterctl(typeof line === 'string' ? line.split(' ') : line, { ...options, env });
   }
 
+  /** Runs a command that only prepares a test. It must succeed, so it gets enough time for a loaded host. */
+  async prepare(line: string | readonly string[], user = this.users.operator): Promise<void> {
+    const args = typeof line === 'string' ? line.split(' ') : line;
+    const { code, stderr } = await this.ctl(['--dial-timeout=30s', '--command-timeout=30s', ...args], {}, user);
+    if (code !== 0) throw new Error(`rosterctl ${args.join(' ')} exited with ${code}: ${stderr}`);
+  }
+
   /** Reruns the command until its output matches `pattern`, then returns the output. */
   async waitForOutput(line: string, pattern: RegExp): Promise<string> {
     let stdout = '';

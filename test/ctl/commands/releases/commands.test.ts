@@ -206,10 +206,10 @@ it('lists every user who has modified a release record, even after a compaction'
   await config('publish', 'forged', 'pool=1', '-m', 'x', '--author', 'ann');
   const key = '/_roster/releases//config/forged/1';
   const record = Buffer.from((await client.get(key))!.value).toString();
-  for (const author of ['bob', 'ann']) await fixture.ctl(['put', key, record, '--author', author]);
+  for (const author of ['bob', 'ann']) await fixture.prepare(['put', key, record, '--author', author]);
   const read = async () => JSON.parse((await fixture.ctl('history /config/forged/ -w json')).stdout).releases[0];
   expect(await read()).toMatchObject({ by: 'ann', verified: false, editors: ['bob'] });
-  await fixture.ctl(`compaction ${(await client.put('/other', '')).header!.revision}`);
+  await fixture.prepare(`compaction ${(await client.put('/other', '')).header!.revision}`);
   expect(await read()).toMatchObject({ editors: ['ann', 'unknown users'] });
 });
 

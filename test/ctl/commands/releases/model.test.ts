@@ -191,7 +191,7 @@ it('every instance runs the values that the model predicts, and commands succeed
             const flags = [...(action.to ? ['--to', `${to}`] : []), ...(action.force ? ['--force'] : [])];
             await expectExit(config('rollback', ...flags), model.rollBack(to, action.force));
           } else if (action.kind === 'compact')
-            await fixture.ctl(`compaction ${(await client.etcd.put('/other', '')).header!.revision}`);
+            await fixture.prepare(`compaction ${(await client.etcd.put('/other', '')).header!.revision}`);
           else await expectExit(config(action.kind), model[action.kind]());
 
           expect(await readKeys()).toEqual(model.keys);

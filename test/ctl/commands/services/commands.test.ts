@@ -54,7 +54,7 @@ async function withAuthFixture(
       GRANTS.agent.filter((grant) => !grant.includes('nodes')),
     );
     await addUser(fixture, 'root', []);
-    await fixture.ctl('auth enable');
+    await fixture.prepare('auth enable');
     fixture.users = users;
     await run(fixture);
   } finally {
@@ -89,7 +89,7 @@ function createAssertions(fixture: TestDeployment, expect: ExpectStatic) {
 }
 
 const putAsRoot = async (fixture: TestDeployment, keys: Record<string, string>): Promise<void> => {
-  for (const [key, value] of Object.entries(keys)) await fixture.ctl(['put', key, value], {}, ROOT);
+  for (const [key, value] of Object.entries(keys)) await fixture.prepare(['put', key, value], ROOT);
 };
 
 describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
