@@ -97,6 +97,7 @@ export interface StartOptions<T> {
 }
 
 type State<T> = InstanceRolloutState<RolloutValues<T>>;
+type InitialTarget<T> = Pick<State<T>, 'wanted' | 'target'>;
 
 export class Rollout<T> {
   readonly #client: EtcdClient;
@@ -186,13 +187,7 @@ export class Rollout<T> {
   /** Chooses the first {@link target}. Never waits for a turn, and never rejects. */
   async start(newest: Offer<T>, options: StartOptions<T>): Promise<void> {
     this.#loadFallback = options.loadFallback;
-    const chosen = await withChildSignal(this.#stop.signal, (signal) =>
-      withTimeout(
-        this.#chooseInitialTarget(newest, options, { signal }).catch(() => {}),
-        START_TIMEOUT_MS,
-        signal,
-      ),
-    );
+    const chosen = await this.#chooseInitialTargetInTime(newest, options);
     const wanted = chosen?.wanted ?? toValues(newest);
     const target = options.running === undefined ? (chosen?.target ?? wanted) : toValues(options.running);
     if (wanted.change === undefined) this.#unstampedOffer ??= newest;
@@ -264,16 +259,33 @@ export class Rollout<T> {
     return this.#closed;
   }
 
+  async #chooseInitialTargetInTime(newest: Offer<T>, options: StartOptions<T>): Promise<InitialTarget<T> | undefined> {
+    try {
+      const chosen = await withChildSignal(this.#stop.signal, (signal) =>
+        withTimeout(this.#chooseInitialTarget(newest, options, { signal }), START_TIMEOUT_MS, signal),
+      );
+      if (chosen === undefined) throw new Error(`timed out after ${START_TIMEOUT_MS / 1_000} s`);
+      return chosen;
+    } catch (error) {
+      // Missing permissions have their own warning.
+      if (options.running === undefined && !this.#stop.signal.aborted && !isDenial(error))
+        this.#options.log.warn(
+          { ...this.#name, reason: toErrorMessage(error) },
+          "starting with the newest values, because the rollout's state cannot be read",
+        );
+      return undefined;
+    }
+  }
+
   async #chooseInitialTarget(
     newest: Offer<T>,
     { running, loadFallback }: StartOptions<T>,
     call: CallOptions,
-  ): Promise<Pick<State<T>, 'wanted' | 'target'> | undefined> {
+  ): Promise<InitialTarget<T>> {
     const { log } = this.#options;
-    if (newest.origin === undefined) return undefined;
-    const change = await readChange(this.#client, this.#ranges, newest.origin, call);
+    const change = newest.origin && (await readChange(this.#client, this.#ranges, newest.origin, call));
     const wanted = toValues(newest, change);
-    if (running !== undefined) return { wanted, target: wanted };
+    if (change === undefined || running !== undefined) return { wanted, target: wanted };
     let group = await this.#reader.read(undefined, change, call);
     // An abandoned turn gets no grace period here: it may be this instance's own, from before a crash. A full store
     // rejects the halt, but the baseline is still readable.

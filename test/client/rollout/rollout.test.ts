@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { Rollout } from '../../../client/rollout/rollout.ts';
 import { type Logger, silentLogger } from '../../../lib/log/log.ts';
@@ -87,6 +87,24 @@ it('logs and backs off while its writes have no effect, and continues once they 
   expect(warnings).toEqual([expect.stringContaining('no progress')]);
   client.txn = txn;
   await expect.poll(() => rollout.target).toBe('20');
+});
+
+it.for([
+  ['no leader', () => Promise.reject(new Error('no leader'))],
+  ['timed out after 5 s', () => new Promise<never>(() => {})],
+] as const)('warns if it starts with the newest values without knowing of a halt: %s', async ([reason, fail]) => {
+  const client = connect(await startNode());
+  const offer = await publish(client, '10');
+  const warnings: unknown[] = [];
+  const log: Logger = { ...silentLogger, warn: (fields, message) => void warnings.push({ ...fields, message }) };
+  const names = { group: 'shop', instance: 'shop-1', prefixes: [PREFIX] };
+  const rollout = new Rollout<string>(client, { ...names, policy: POLICY, log, onRestart: () => {} });
+  onTestFinished(() => rollout.close());
+  const faults = (['range', 'txn'] as const).map((method) => vi.spyOn(client, method).mockImplementationOnce(fail));
+  await rollout.start(offer, { loadFallback: async () => undefined });
+  for (const fault of faults) fault.mockRestore();
+  expect(rollout.target).toBe('10');
+  expect(warnings[0]).toMatchObject({ reason, message: expect.stringContaining('starting with the newest values') });
 });
 
 it.for(['succeeded', 'fails'] as const)(
