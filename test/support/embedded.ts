@@ -1,4 +1,4 @@
-import { type Flags, startNode } from '../../server/programs/embedded/embedded.ts';
+import { type Flags, type NodeOptions, startNode } from '../../server/programs/embedded/embedded.ts';
 import { freePort } from './ports.ts';
 
 export interface EmbeddedStore {
@@ -8,9 +8,13 @@ export interface EmbeddedStore {
 }
 
 /**
- * Starts an in-memory member in the test's process. It cannot answer while the test blocks, as in `spawnSync`. Tests
- * that concern the member's process or disk use `startRoster`.
+ * Starts a member in the test's process, by default in memory. It cannot answer while the test blocks, as in
+ * `spawnSync`. Tests that concern the member's process or disk use `startRoster`.
  */
-export async function startEmbedded(flags: Flags = {}): Promise<EmbeddedStore> {
-  return startNode({ port: await freePort(), flags: { 'bcrypt-cost': 4, 'log-level': 'fatal', ...flags } });
+export async function startEmbedded(
+  flags: Flags = {},
+  options: Omit<NodeOptions, 'flags'> = {},
+): Promise<EmbeddedStore> {
+  const port = options.port ?? (await freePort());
+  return startNode({ ...options, port, flags: { 'bcrypt-cost': 4, 'log-level': 'fatal', ...flags } });
 }

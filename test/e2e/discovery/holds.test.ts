@@ -15,9 +15,10 @@ import { Client } from '../../../client/index.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { AlarmAction, AlarmType } from '../../../core/wire/messages.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
 import { RELEASED_COMMITS } from '../../support/released-versions.ts';
-import { type RunningRoster, rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
+import { rosterctlMain, rosterMain } from '../../support/roster.ts';
 import { SOAK_ONLY, TIER } from '../../support/tier.ts';
 import { buildVersion, hasCommit } from '../cluster/releases.ts';
 import { TestProcess } from './harness.ts';
@@ -25,14 +26,14 @@ import { TestProcess } from './harness.ts';
 const VERSION_0_2 = RELEASED_COMMITS['0.2.0'];
 const VERSION_0_3 = RELEASED_COMMITS['0.3.0'];
 const cleanups: (() => unknown)[] = [];
-let store: RunningRoster;
+let store: EmbeddedStore;
 let client: Client;
 let directory: string;
 let nameCounter = 0;
 
 beforeEach(async () => {
   [store, directory] = await Promise.all([
-    startRoster(['--quota-manual-disarm']),
+    startEmbedded({ 'quota-manual-disarm': true }),
     mkdtemp(join(tmpdir(), 'roster-holds-')),
   ]);
   client = new Client({ endpoints: [store.endpoint] });

@@ -4,12 +4,12 @@ import { createServer } from 'node:net';
 import { describe, it } from 'vitest';
 import { buildInstanceKeys, buildProcessKeys, type Keys } from '../../model/fleet/keys.ts';
 import { eventually } from '../../registrator/wait.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
-import { startRoster } from '../../support/roster.ts';
 import { TestDeployment } from './deployment.ts';
 
 async function withDeployment(run: (deployment: TestDeployment) => Promise<void>): Promise<void> {
-  const store = await startRoster();
+  const store = await startEmbedded();
   const testDeployment = new TestDeployment(store.endpoint);
   try {
     await run(testDeployment);
@@ -39,7 +39,7 @@ async function put(deployment: TestDeployment, keys: Keys): Promise<void> {
 const readOutput = async (deployment: TestDeployment, line: string): Promise<string> =>
   (await deployment.ctl(line)).stdout;
 
-describe.concurrent('service and node commands', () => {
+describe('service and node commands', () => {
   it('show 0/0 for a service that a template references by name, but not for one that it only enumerates', ({
     expect,
   }) =>
@@ -259,7 +259,7 @@ describe.concurrent('service and node commands', () => {
     }));
 });
 
-it.concurrent('resolves dotted names the same way in both template languages, and warns once about untagged instances', ({
+it('resolves dotted names the same way in both template languages, and warns once about untagged instances', ({
   expect,
 }) =>
   withDeployment(async (deployment) => {

@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type DockerOptions, type Engine, findDockerSkipReason, startDocker } from '../../support/docker.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { requireNamespaces } from '../../support/namespaces.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { startPodman } from '../../support/podman.ts';
-import { startRoster } from '../../support/roster.ts';
 import { TestDeployment } from './deployment.ts';
 
 const CONTAINER: DockerOptions = {
@@ -14,7 +14,7 @@ const CONTAINER: DockerOptions = {
 const ID = 'h1:shop-1:8080';
 
 async function startSite(engine: Engine, ...flags: string[]): Promise<TestDeployment> {
-  const store = await startRoster();
+  const store = await startEmbedded();
   onTestFinished(() => store.stop());
   const site = new TestDeployment(store.endpoint);
   onTestFinished(() => site.close());

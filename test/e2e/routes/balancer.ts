@@ -15,8 +15,9 @@ import { put } from '../../../client/kv/txn.ts';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { PUBLISHED_PREFIX, type PublishedTemplate, parsePublishedTemplate } from '../../../model/renderer-report.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
-import { COMPILE_CACHE_ENV, type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
+import { COMPILE_CACHE_ENV, rosterMain } from '../../support/roster.ts';
 import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
 export interface Reply {
@@ -28,6 +29,8 @@ export interface Reply {
 }
 
 export type Fields = Readonly<Record<string, unknown>>;
+
+export type Store = Pick<EmbeddedStore, 'endpoint'>;
 
 const POLLING = { interval: 20, timeout: WAIT_TIMEOUT_MS };
 
@@ -43,7 +46,7 @@ export class Balancer {
   httpPort!: number;
   httpsPort!: number;
   client!: Client;
-  store!: RunningRoster;
+  store!: Store;
   log = '';
   /** Additional environment variables for the next renderer. */
   environment: NodeJS.ProcessEnv = {};
@@ -53,7 +56,8 @@ export class Balancer {
   readonly #servers: Server[] = [];
   readonly #portsByService = new Map<string, number>();
   #generation = 0;
-  #ownsStore = false;
+  #storePort: number | undefined;
+  #ownStore: EmbeddedStore | undefined;
 
   /** `program` is the path to an executable that replaces the proxy in PATH. */
   constructor(proxy: ProxyName, program?: string, name: string = proxy) {
@@ -83,15 +87,27 @@ export class Balancer {
   }
 
   /** Several balancers can share a store, which the caller then stops. */
-  async open(shared?: RunningRoster): Promise<void> {
+  async open(shared?: Store): Promise<void> {
     this.directory = await mkdtemp(join(tmpdir(), 'roster-routes-'));
     await mkdir(this.certificateDir);
     await mkdir(join(this.directory, 'bin'));
     if (this.#program !== undefined) await symlink(this.#program, join(this.directory, 'bin', this.proxy));
-    [this.httpPort, this.httpsPort, this.store] = [await freePort(), await freePort(), shared ?? (await startRoster())];
-    this.#ownsStore = shared === undefined;
+    [this.httpPort, this.httpsPort] = [await freePort(), await freePort()];
+    this.store = shared ?? (await this.startStore());
     // Concurrent tests start many processes at once.
     this.client = new Client({ endpoints: [this.store.endpoint], dialTimeoutMs: 60_000, timeoutMs: 60_000 });
+  }
+
+  /** After {@link stopStore}, the store returns with the same port and data. */
+  async startStore(): Promise<Store> {
+    this.#storePort ??= await freePort();
+    this.#ownStore = await startEmbedded({}, { port: this.#storePort, dataDir: join(this.directory, 'store') });
+    return this.#ownStore;
+  }
+
+  async stopStore(): Promise<void> {
+    await this.#ownStore?.stop();
+    this.#ownStore = undefined;
   }
 
   /** Restarts the renderer and its proxy. Unless `keepState` is set, they remember nothing. */
@@ -235,7 +251,7 @@ export class Balancer {
     await this.stopRenderer();
     for (const server of this.#servers) server.close().closeAllConnections();
     this.client?.close();
-    if (this.#ownsStore) await this.store.stop();
+    await this.stopStore();
     await rm(this.directory, { recursive: true, force: true });
   }
 

@@ -183,10 +183,10 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     for (let count = 0; count < 20; count++) expect(await balancer.ask('new.localhost')).toBe('new');
 
     await balancer.stopRenderer();
-    await balancer.store.kill();
+    await balancer.stopStore();
     balancer.launch([]);
     await eventually(() => balancer.ask('new.localhost')).toBe('new');
-    await balancer.store.start();
+    await balancer.startStore();
     await balancer.applied();
     await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
   });

@@ -8,14 +8,13 @@ import { connect as connectTls } from 'node:tls';
 import { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import type { CertificateReport } from '../../../model/certificate-report.ts';
 import { type Pebble, type PebbleOptions, startPebble } from '../../support/pebble.ts';
-import type { RunningRoster } from '../../support/roster.ts';
-import { Balancer, until as poll } from './balancer.ts';
+import { Balancer, until as poll, type Store } from './balancer.ts';
 import type { Build } from './builds.ts';
 
 /** Handshakes are too expensive to repeat at the usual interval. */
 export const until = <T>(assertion: () => T | Promise<T>): Promise<T> => poll(assertion, 250);
 
-type RigOptions = Partial<PebbleOptions> & { readonly store?: Pick<RunningRoster, 'endpoint'> };
+type RigOptions = Partial<PebbleOptions> & { readonly store?: Store };
 
 export class HttpsRig {
   readonly balancers: readonly [Balancer, Balancer];
@@ -48,7 +47,7 @@ export class HttpsRig {
   /** Starts Pebble only if its program is given. The caller stops its own `store`. */
   async open(pebble?: string, { store, ...options }: RigOptions = {}): Promise<void> {
     const [first, second] = this.balancers;
-    await first.open(store as RunningRoster | undefined);
+    await first.open(store);
     await second.open(first.store);
     await writeFile(this.keyFile, this.keyText, { mode: 0o600 });
     if (pebble === undefined) return;

@@ -123,7 +123,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await rm(second);
 
     // Without the store, the saved routes are all that there is.
-    await balancer.store.kill();
+    await balancer.stopStore();
     balancer.log = '';
     balancer.launch(flags);
     await eventually(readStatus).toMatch(/the store is unreachable.*exit 1/s);
@@ -139,7 +139,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await eventually(readStatus).toMatch(/^(?!.*is not running).*the store is unreachable/s);
 
     await balancer.stopRenderer();
-    await Promise.all([rm(second), balancer.store.start()]);
+    await Promise.all([rm(second), balancer.startStore()]);
     await balancer.start(flags, true);
     await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 503, 'new']);
   });

@@ -108,13 +108,13 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
       await check('held', 100);
 
       await balancer.stopRenderer();
-      await balancer.store.kill();
+      await balancer.stopStore();
       balancer.launch(listFlags());
       await eventually(() => balancer.fetch('a.localhost')).toBeDefined();
       await check('outage', 100);
 
       await balancer.stopRenderer();
-      await balancer.store.start();
+      await balancer.startStore();
       await balancer.clear();
       await register(declarations);
       await writeFile(template, adaptReleasedTemplate(balancer));
