@@ -232,6 +232,8 @@ export class TemplateTargets implements KeyReader {
       if (template instanceof Error) {
         if (!hasAccepted) throw template;
         this.#fallbackFailure.fail('render', createFallbackError(template));
+        // Only a render marks a file as broken, which holds back edits of the files that change with it.
+        if (!(this.#template instanceof Error)) this.force();
       } else {
         if (template !== this.#template) {
           if (template.warning !== undefined) this.#settings.log.warn({ template: src }, template.warning);

@@ -270,6 +270,29 @@ describe('a template that breaks', () => {
   });
 
   it.each([
+    ['has a syntax error', '{{end}}'],
+    ['fails to render', '{{getv "/up/typo"}}'],
+    ['is empty', ''],
+    ['is deleted', undefined],
+  ])('holds back an edit of its neighbor while it %s, even if none of its keys change', async (_name, broken) => {
+    await fixture.put({ '/up/a': '1' });
+    await write('main', 'old {{getv "/up/a"}}');
+    await write('other', 'old');
+    const table = (name: string) => `[[template]]\nsrc = "${name}"\ndest = "OUT/${name}"\nkeys = ["/up"]\n`;
+    await fixture.writeResource('r', `reload_cmd = "true"\n${table('main')}${table('other')}`);
+    const renderer = fixture.start();
+    await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
+    await write('other', broken);
+    await expect.poll(() => renderer.status()[1]?.error).toBeDefined();
+    await write('main', 'new {{getv "/up/a"}}');
+    await fixture.put({ '/up/a': '2' });
+    await expect.poll(() => fixture.read('main')).toMatch(/2/);
+    expect([fixture.read('main'), fixture.read('other')]).toEqual(['old 2', 'old']);
+    await write('other', 'new');
+    await expect.poll(() => [fixture.read('main'), fixture.read('other')]).toEqual(['new 2', 'new']);
+  });
+
+  it.each([
     ['breaks', 'old {{getv "/up/a"}}'],
     ['breaks and its neighbor is edited', 'new {{getv "/up/a"}}'],
   ])('keeps the version that was being reloaded when it %s', async (_name, main) => {
