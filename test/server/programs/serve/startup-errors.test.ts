@@ -3,6 +3,7 @@ import { cp, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
+import { AdminClient } from '../../../e2e/cluster/admin.ts';
 import {
   type RunningCluster,
   type RunningMember,
@@ -11,6 +12,7 @@ import {
   startCluster,
 } from '../../../support/roster.ts';
 import { SOAK_ONLY } from '../../../support/tier.ts';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.ts';
 
 /**
  * Common operator errors with data directories. Each must produce a single actionable message, not an assertion
@@ -61,6 +63,28 @@ async function waitForLeader(): Promise<RunningMember> {
     )
     .toBeDefined();
   return found!;
+}
+
+async function readTerm(member: RunningMember): Promise<number> {
+  const admin = new AdminClient(member.endpoint);
+  return Number((await admin.status(WAIT_TIMEOUT_MS).finally(() => admin.close())).raftTerm);
+}
+
+/** Transfers leadership between the two running members until both are in a term after `term`. */
+async function advancePastTerm(members: [RunningMember, RunningMember], term: number): Promise<void> {
+  const admins = members.map(({ endpoint }) => new AdminClient(endpoint));
+  const transferIfBehind = async () => {
+    const statuses = await Promise.all(admins.map((admin) => admin.status()));
+    const current = Math.min(...statuses.map(({ raftTerm }) => Number(raftTerm)));
+    const leader = statuses.findIndex((status) => status.leader === status.header!.member_id);
+    if (current <= term && leader >= 0) await admins[leader]!.moveLeader(statuses[1 - leader]!.header!.member_id);
+    return current;
+  };
+  try {
+    await expect.poll(transferIfBehind).toBeGreaterThan(term);
+  } finally {
+    for (const admin of admins) admin.close();
+  }
 }
 
 /**
@@ -143,11 +167,15 @@ describe('data directory errors', () => {
     await rolledBack.start();
     await lagging.kill();
     await put(intact, 5, 20);
-    await Promise.all([intact.kill(), rolledBack.kill()]);
+    await rolledBack.kill();
+    const intactTerm = await readTerm(intact);
+    await intact.kill();
     await rm(rolledBack.dataDir, { recursive: true });
     await cp(`${rolledBack.dataDir}.old`, rolledBack.dataDir, { recursive: true });
     // Neither of these members has the twenty writes.
     await Promise.all([rolledBack.start(), lagging.start()]);
+    // A member from a later term would force an election. If it won, it would keep running.
+    await advancePastTerm([rolledBack, lagging], intactTerm);
     expect(await countKeys(lagging)).toBe(5);
     expect(await expectStartupError(intact)).toMatch(
       /has committed entry \d+, but .* has not: .* Keep .* until you have confirmed/,
