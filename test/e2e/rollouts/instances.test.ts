@@ -34,6 +34,12 @@ describe('an instance', CONCURRENT_TEST_OPTIONS, () => {
       await fleet.waitUntilSettled();
       await fleet.publishOk('10');
       await fleet.waitForReports();
+      // The status can precede this record, which alone identifies the values once their history is compacted.
+      await waitUntil(async () =>
+        expect(await fleet.ctlOk(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`)).toContain(
+          `"releases":{"${PREFIX}":1}`,
+        ),
+      );
       fleet.setFault('20', 'crashing');
       expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1 });
       await fleet.add(kind, 1);
