@@ -125,6 +125,8 @@ export function decideAction(
       ? { kind: 'continue' }
       : STAY;
   }
+  // Until the previous values are stable, a second failure of the change would prove nothing.
+  if (failure !== undefined && health.kind === 'healthy' && !health.isStable) return STAY;
   return health.kind === 'healthy' ? { kind: 'queue' } : decideCure(state, group, policy, nowMs);
 }
 
@@ -149,7 +151,9 @@ function decideCure(
     return health.kind === 'unknown' && phase.kind !== 'curing' ? { kind: 'queue' } : { kind: 'cure' };
   if (health.kind === 'unhealthy' || phase.kind === 'curing') return { kind: 'cure' };
   // An application that is still starting is not yet unhealthy, and must not spread a change that it has just avoided.
-  if (state.isFirstWanted || state.startedMs === undefined) return STAY;
+  // Files that it found on disk can be of any age, so they get no such protection once the group runs the change.
+  const isOutdated = state.target.change === undefined && isBaseline(state.wanted.change, group);
+  if ((state.isFirstWanted && !isOutdated) || state.startedMs === undefined) return STAY;
   const untilMs = state.startedMs + YIELD_MS;
   return nowMs < untilMs ? { kind: 'stay', untilMs } : { kind: 'cure' };
 }
@@ -176,12 +180,14 @@ export function findYieldDeadline(
  * Whether an undo or a cure has just learned that its values work for another instance. Even previous values may no
  * longer work, so an undo is not quick before then.
  */
-export function isNewlyConfirmed({ phase, target }: InstanceRolloutState<ValueSet>, { baselines }: Group): boolean {
-  const baseline = target.change && baselines.get(target.change.track);
+export function isNewlyConfirmed({ phase, target }: InstanceRolloutState<ValueSet>, group: Group): boolean {
   const isOpen =
     phase.kind === 'curing' ? !phase.isFinal : phase.kind === 'restarting' && phase.isUndo && !phase.isQuick;
-  return isOpen && isSameChange(baseline?.change, target.change);
+  return isOpen && isBaseline(target.change, group);
 }
+
+const isBaseline = (change: RolloutChange | undefined, { baselines }: Group): boolean =>
+  isSameChange(change && baselines.get(change.track)?.change, change);
 
 function isChangeTested({ wanted, target }: InstanceRolloutState<ValueSet>, { baselines }: Group): boolean {
   const baseline = wanted.change && baselines.get(wanted.change.track);
@@ -230,8 +236,7 @@ export type StartDecision =
 export function decideStart(newest: RolloutChange, stableTrack: string, group: Group): StartDecision {
   const change = group.baselines.get(stableTrack)?.change;
   if (findHalt(group, newest)) return { kind: 'baseline', change };
-  const isConfirmed = isSameChange(group.baselines.get(newest.track)?.change, newest);
-  if (isConfirmed || change === undefined) return { kind: 'newest', isFirst: false };
+  if (isBaseline(newest, group) || change === undefined) return { kind: 'newest', isFirst: false };
   return group.members === 0 ? { kind: 'newest', isFirst: true } : { kind: 'baseline', change };
 }
 

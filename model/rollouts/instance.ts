@@ -21,7 +21,8 @@
  * 5. An instance that was unhealthy before the change never halts the rollout.
  *    It returns to its previous values if an untested change does not cure it, and ends on the new ones if neither do.
  *    If it exits with both, it alternates between them.
- * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values.
+ * 6. A turn or cure that begins during a halt moves to `fallback`, never to the halted values. Only an instance that
+ *    fails to start with the previous values tries the halted ones, once.
  * 7. A finding halts the rollout only if it is clearly worse than any that the instance had before it was healthy with
  *    the new values. It does so at most once per turn, and never if the turn leads back to earlier values.
  */
@@ -251,7 +252,7 @@ export function transition<V extends ValueSet>(
     case 'exited':
       return state.startedMs === undefined
         ? state
-        : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event, nowMs));
+        : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event, policy, nowMs));
     case 'tick':
       return tick(state, policy, nowMs);
     case 'halt-recorded':
@@ -398,6 +399,17 @@ function attributeFinding<V extends ValueSet>(
     : judged;
 }
 
+/** The group's previous values may no longer work for a new process, so even halted values are worth one attempt. */
+function leaveFallback<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  policy: RolloutPolicy,
+): InstanceRolloutState<V> {
+  const phase: Phase<V> = guardsAvailability(policy)
+    ? { kind: 'curing', previous: state.target }
+    : { kind: 'starting', isFallback: false };
+  return moveToTarget(state, state.wanted, phase);
+}
+
 function revertCure<V extends ValueSet>(
   state: InstanceRolloutState<V>,
   previous: V,
@@ -449,6 +461,7 @@ function attributeExit<V extends ValueSet>(
 function recoverFromExit<V extends ValueSet>(
   state: InstanceRolloutState<V>,
   { isClean, isHalted, isInconclusive }: ApplicationExit,
+  policy: RolloutPolicy,
   nowMs: number,
 ): InstanceRolloutState<V> {
   const { phase, target, wanted, failure } = state;
@@ -458,8 +471,7 @@ function recoverFromExit<V extends ValueSet>(
     // The application exits with both values, so either may turn out to be the ones that work.
     return { ...giveUp(state), failure: { ...failure, isInconclusive: true }, wantedSinceMs: nowMs + CURE_RETRY_MS };
   }
-  if (phase.kind === 'starting' && phase.isFallback)
-    return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });
+  if (phase.kind === 'starting' && phase.isFallback) return leaveFallback(state, policy);
   return isHalted ? giveUp(state) : moveToTarget(state, wanted, { kind: 'curing', previous: target });
 }
 
@@ -481,7 +493,6 @@ function tick<V extends ValueSet>(
     return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);
   if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id && guardsAvailability(policy))
     return revertCure(state, phase.previous, `stayed unhealthy${nameCheck(policy)}`, true);
-  if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id)
-    return moveToTarget(state, wanted, { kind: 'starting', isFallback: false });
+  if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id) return leaveFallback(state, policy);
   return giveUp(state);
 }

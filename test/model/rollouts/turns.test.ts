@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { formatTrack } from '../../../model/rollouts/change.ts';
 import {
   decideAction,
@@ -8,7 +8,7 @@ import {
   isNewlyConfirmed,
 } from '../../../model/rollouts/decisions.ts';
 import { createInstance, type InstanceEvent, transition, type ValueSet } from '../../../model/rollouts/instance.ts';
-import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
+import { DEFAULT_POLICY, type RolloutPolicy } from '../../../model/rollouts/policy.ts';
 
 const [WEB, SHARED] = ['/config/web/', '/config/shared/'];
 const POLICY = { ...DEFAULT_POLICY, healthCheck: '--check-http /health' };
@@ -35,11 +35,15 @@ const withBaseline = ({ change }: ValueSet): Group => ({
 });
 
 /** A number is a time to wait. */
-function run(first: ValueSet, ...steps: (InstanceEvent<ValueSet> | number)[]) {
-  let [state, nowMs] = [createInstance(first, first, 0), 0];
-  for (const step of [...START, POLICY.minHealthyMs, ...steps]) {
+type Step = InstanceEvent<ValueSet> | number;
+
+const run = (first: ValueSet, ...steps: Step[]) => boot(first, first, [...START, POLICY.minHealthyMs, ...steps]);
+
+function boot(wanted: ValueSet, target: ValueSet, steps: readonly Step[], policy: RolloutPolicy = POLICY) {
+  let [state, nowMs] = [createInstance(wanted, target, 0), 0];
+  for (const step of steps) {
     if (typeof step === 'number') nowMs += step;
-    state = transition(state, typeof step === 'number' ? { kind: 'tick' } : step, POLICY, nowMs);
+    state = transition(state, typeof step === 'number' ? { kind: 'tick' } : step, policy, nowMs);
   }
   return state;
 }
@@ -100,13 +104,14 @@ it('returns to the previous values if an untested change cures nothing, and ends
   const first = [{ kind: 'health', isHealthy: false }, { kind: 'offer', values: b2 }, ...cure] as const;
   const deadline = POLICY.healthyDeadlineMs;
   const reverted = [...first, deadline, { kind: 'started' }] as const;
-  const decide = (...steps: Parameters<typeof run>[1][]) => {
+  const decide = (...steps: Step[]) => {
     const state = run(a1, ...steps);
     return [state.target.id, decideAction(state, GROUP, POLICY, 10 * deadline).kind];
   };
   expect(decide(...first, { kind: 'confirmed' }, deadline)).toEqual(['b', 'stay']);
   expect(decide(...reverted)).toEqual(['a', 'stay']);
-  expect(decide(...reverted, { kind: 'health', isHealthy: true })).toEqual(['a', 'queue']);
+  expect(decide(...reverted, { kind: 'health', isHealthy: true })).toEqual(['a', 'stay']);
+  expect(decide(...reverted, { kind: 'health', isHealthy: true }, POLICY.minHealthyMs)).toEqual(['a', 'queue']);
   expect(decide(...reverted, deadline)).toEqual(['a', 'cure']);
   expect(decide(...reverted, deadline, ...cure, deadline)).toEqual(['b', 'stay']);
 });
@@ -115,7 +120,7 @@ it('alternates between the previous and the new values while the application exi
   const exit = { kind: 'exited', reason: 'exited', isClean: false, isRollingOut: false, isHalted: false } as const;
   const started = { kind: 'started' } as const;
   const reverted = [{ kind: 'offer', values: b2 }, exit, started, exit, started] as const;
-  const decide = (waitMs: number, ...steps: Parameters<typeof run>[1][]) => {
+  const decide = (waitMs: number, ...steps: Step[]) => {
     const state = run(a1, ...steps);
     return [state.target.id, decideAction(state, GROUP, POLICY, POLICY.minHealthyMs + waitMs).kind];
   };
@@ -125,6 +130,37 @@ it('alternates between the previous and the new values while the application exi
   const retried = [...reverted, exit, 30_000, { kind: 'cure', isHalted: false }, started, exit, started, exit] as const;
   expect(decide(59_999, ...retried)).toEqual(['a', 'stay']);
   expect(decide(60_000, ...retried)).toEqual(['a', 'cure']);
+});
+
+describe('an instance that starts behind its group', () => {
+  const started = { kind: 'started' } as const;
+  const exit = { kind: 'exited', reason: 'exited', isClean: false, isRollingOut: false, isHalted: true } as const;
+  const halt = { id: 'halt', instance: 'web-2', reason: 'exited', change: b2.change!, revision: 3 };
+  const failures: [string, Step][] = [
+    ['exits', exit],
+    ['fails its reload', { ...exit, isInconclusive: true }],
+    ['misses the deadline', POLICY.healthyDeadlineMs],
+  ];
+
+  it.each(failures)('stays on the previous values during a halt if it %s with both', (_name, failure) => {
+    const failTimes = (count: number, policy?: RolloutPolicy) =>
+      boot(b2, a1, Array.from({ length: count }, () => [started, failure]).flat(), policy);
+    expect([1, 2, 3].map((count) => failTimes(count).target.id)).toEqual(['b', 'a', 'a']);
+    expect(failTimes(3).failure?.halt).toBe('none');
+    expect(decideAction(failTimes(3), { ...GROUP, halts: [halt] }, POLICY, 3_600_000).kind).toBe('stay');
+    expect(decideAction(failTimes(3), GROUP, POLICY, 3_600_000).kind).toBe('cure');
+    expect(failTimes(2, { ...POLICY, minAvailable: 0 }).target.id).toBe('b');
+  });
+
+  const onDisk = { id: 'disk', change: undefined };
+  it.each([
+    ['files on disk, and the group runs the change', onDisk, b2, 30_000, 'cure'],
+    ['files on disk, for less than 30 s', onDisk, b2, 29_999, 'stay'],
+    ['files on disk, and the change is untested', onDisk, a1, 200_000, 'stay'],
+    ["the group's previous values", a1, b2, 200_000, 'stay'],
+  ])('decides how to restart if it is not healthy with %s', (_name, target, baseline, nowMs, expected) => {
+    expect(decideAction(boot(b2, target, [started]), withBaseline(baseline), POLICY, nowMs).kind).toBe(expected);
+  });
 });
 
 it('restarts an unhealthy instance at once and for good with a minimum of 0', () => {

@@ -1,0 +1,48 @@
+/** Tests a renderer that starts while its service is down. */
+import { describe, expect, it } from 'vitest';
+import { requirePeers } from '../../support/peers.ts';
+import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, waitUntil } from './fleet.ts';
+
+describe('a renderer that starts while its service is down', CONCURRENT_TEST_OPTIONS, () => {
+  it('ends on the previous files during a halt, and recovers with them', async (context) => {
+    requirePeers(context, 'curl');
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    await fleet.add('exec_cmd', 1, { deadline: '1h' });
+    await fleet.waitUntilSettled();
+    fleet.setFault('20', 'crashing');
+    await fleet.publishOk('20');
+    await fleet.waitForStatus('halted');
+    await fleet.waitUntilServing('10');
+
+    const { length } = fleet.events;
+    fleet.setFault('10', 'crashing');
+    await fleet.restart(fleet.instances[0]!);
+    const listStarts = () => fleet.events.slice(length).map((line) => line.split(' ')[1]);
+    await waitUntil(() => expect(listStarts().join()).toContain('20,10,10,10'));
+    fleet.setFault('10', 'none');
+    await fleet.waitUntilServing('10');
+    await fleet.waitForStatus('halted');
+  });
+
+  it('replaces outdated files with those that its group is running', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    for (const name of ['web-1', 'web-2']) {
+      const probe = `cd ${fleet.directory}; test ! -e revoked-$(cat ${name}/pool)`;
+      await fleet.add('reload_cmd', 1, { fields: `max_parallel = 1\nmin_healthy = "200ms"\nprobe_cmd = "${probe}"` });
+    }
+    await fleet.waitUntilSettled();
+    await fleet.waitUntilServing('10');
+    const [, outdated] = fleet.instances as [Instance, Instance];
+    await outdated.process.kill('SIGTERM');
+    await fleet.publishOk('20');
+    await fleet.waitUntilServing('20', '10');
+
+    fleet.write('revoked-10', '');
+    await fleet.restart(outdated);
+    await outdated.process.waitForLog("the files will be updated in this host's turn");
+    await fleet.waitUntilServing('20');
+    await fleet.waitUntilSettled();
+  });
+});
