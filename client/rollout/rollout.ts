@@ -7,13 +7,7 @@ import { isTransient } from '../../core/errors.ts';
 import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
-import {
-  decideStart,
-  findHalt,
-  needsFallback,
-  type StoredHalt,
-  toMemberState,
-} from '../../model/rollouts/decisions.ts';
+import { findHalt, needsFallback, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
 import {
   type ApplicationExit,
   createInstance,
@@ -28,7 +22,7 @@ import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { ignoreDenial, isDenial } from '../kv/denial.ts';
 import { FreshnessTracker } from '../mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
-import { type BaselineValues, loadBaseline } from './baseline.ts';
+import { loadBaseline } from './baseline.ts';
 import type { CoordinatedInstance } from './coordinated-instance.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { recordCrash } from './crash-record.ts';
@@ -36,13 +30,12 @@ import { GroupKeys, toSingleKeyRange } from './group-keys.ts';
 import { GroupReader, type GroupSnapshot, type RegisteredName, type Visibility } from './group-reader.ts';
 import { GroupStore } from './group-store.ts';
 import { HaltKeeper } from './halt-keeper.ts';
+import { chooseInitialTarget, type StartOptions } from './initial-target.ts';
 import { type Blockage, toMemberStatus } from './member-status.ts';
 import { RolloutMembership } from './membership.ts';
 import { type Offer, type RolloutValues, readChange, toValues } from './offer.ts';
 import { TURN_TTL_SECONDS } from './turn-lease.ts';
 
-/** Maximum time that the store can delay startup. */
-const START_TIMEOUT_MS = 5_000;
 /** Maximum time that the store can delay shutdown or crash recovery. */
 const CALL_TIMEOUT_MS = 2_000;
 /** A turn abandoned just before a change only becomes visible once its lease expires. */
@@ -84,20 +77,7 @@ export interface RolloutOptions {
   onChange?(): void;
 }
 
-export type FallbackOffer<T> = Offer<T> & { readonly isBaseline?: boolean };
-
-export interface StartOptions<T> {
-  /** The values that the application is already running with, if it outlives this process. */
-  readonly running?: Offer<T> | undefined;
-  /**
-   * Interprets the group's baseline. If there is no baseline, finds other known-good values. Also called later, to leave
-   * a canary during a halt.
-   */
-  loadFallback(baseline: BaselineValues | undefined): Promise<FallbackOffer<T> | undefined>;
-}
-
 type State<T> = InstanceRolloutState<RolloutValues<T>>;
-type InitialTarget<T> = Pick<State<T>, 'wanted' | 'target'>;
 
 export class Rollout<T> {
   readonly #client: EtcdClient;
@@ -187,7 +167,16 @@ export class Rollout<T> {
   /** Chooses the first {@link target}. Never waits for a turn, and never rejects. */
   async start(newest: Offer<T>, options: StartOptions<T>): Promise<void> {
     this.#loadFallback = options.loadFallback;
-    const chosen = await this.#chooseInitialTargetInTime(newest, options);
+    const context = {
+      client: this.#client,
+      name: this.#name,
+      ranges: this.#ranges,
+      reader: this.#reader,
+      store: this.#store,
+      haltKeeper: this.#haltKeeper,
+      log: this.#options.log,
+    };
+    const chosen = await chooseInitialTarget(context, newest, options, this.#stop.signal);
     const wanted = chosen?.wanted ?? toValues(newest);
     const target = options.running === undefined ? (chosen?.target ?? wanted) : toValues(options.running);
     if (wanted.change === undefined) this.#unstampedOffer ??= newest;
@@ -257,60 +246,6 @@ export class Rollout<T> {
   close(): Promise<void> {
     this.#closed ??= this.#leave();
     return this.#closed;
-  }
-
-  async #chooseInitialTargetInTime(newest: Offer<T>, options: StartOptions<T>): Promise<InitialTarget<T> | undefined> {
-    try {
-      const chosen = await withChildSignal(this.#stop.signal, (signal) =>
-        withTimeout(this.#chooseInitialTarget(newest, options, { signal }), START_TIMEOUT_MS, signal),
-      );
-      if (chosen === undefined) throw new Error(`timed out after ${START_TIMEOUT_MS / 1_000} s`);
-      return chosen;
-    } catch (error) {
-      // Missing permissions have their own warning.
-      if (options.running === undefined && !this.#stop.signal.aborted && !isDenial(error))
-        this.#options.log.warn(
-          { ...this.#name, reason: toErrorMessage(error) },
-          "starting with the newest values, because the rollout's state cannot be read",
-        );
-      return undefined;
-    }
-  }
-
-  async #chooseInitialTarget(
-    newest: Offer<T>,
-    { running, loadFallback }: StartOptions<T>,
-    call: CallOptions,
-  ): Promise<InitialTarget<T>> {
-    const { log } = this.#options;
-    const change = newest.origin && (await readChange(this.#client, this.#ranges, newest.origin, call));
-    const wanted = toValues(newest, change);
-    if (change === undefined || running !== undefined) return { wanted, target: wanted };
-    let group = await this.#reader.read(undefined, change, call);
-    // An abandoned turn gets no grace period here: it may be this instance's own, from before a crash. A full store
-    // rejects the halt, but the baseline is still readable.
-    while (await this.#haltKeeper.sweep(group, change, 0, call).catch(() => false))
-      group = await this.#reader.read(undefined, change, call);
-    const track = formatTrack(this.#ranges, false);
-    const start = decideStart(change, track, group);
-    if (start.kind === 'newest') {
-      if (start.isFirst) await this.#store.putBaseline(track, undefined, group, call);
-      return { wanted, target: wanted };
-    }
-    const baseline = start.change && (await loadBaseline(this.#client, start.change, change, call));
-    const fallback = await loadFallback(baseline);
-    const isHalted = findHalt(group, change) !== undefined;
-    if (fallback === undefined || fallback.id === newest.id) {
-      if (isHalted)
-        log.warn(
-          this.#name,
-          'starting with the newest values although the rollout is halted, because no others are available',
-        );
-      return { wanted, target: wanted };
-    }
-    const cause = isHalted ? 'the rollout is halted' : 'no instance has confirmed the newest ones yet';
-    log.warn(this.#name, `starting with the group's previous values, because ${cause}`);
-    return { wanted, target: toValues(fallback, fallback.isBaseline ? baseline?.change : undefined) };
   }
 
   async #run(signal: AbortSignal): Promise<void> {

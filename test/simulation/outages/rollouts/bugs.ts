@@ -103,7 +103,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'boots-with-newest',
-    patches: [{ file: 'client/rollout/rollout', find: "start.kind === 'newest'", replace: 'true' }],
+    patches: [{ file: 'client/rollout/initial-target', find: "start.kind === 'newest'", replace: 'true' }],
     faults: ['publish', 'kill', 'scaleUp'],
     checker: 'start',
   },
