@@ -9,3 +9,6 @@ export const WAIT_TIMEOUT_MS = byTier({ ci: 180_000, soak: 600_000 });
 
 /** For a whole test or hook. */
 export const TEST_TIMEOUT_MS = byTier({ ci: 600_000, soak: 3_600_000 });
+
+/** For `rosterctl`, whose defaults are shorter than a test process can block its embedded store. */
+export const CTL_TIMEOUT_FLAGS = ['dial', 'command'].map((name) => `--${name}-timeout=${WAIT_TIMEOUT_MS}ms`);

@@ -20,6 +20,7 @@ import { freePort } from '../../support/ports.ts';
 import { RELEASED_COMMITS } from '../../support/released-versions.ts';
 import { rosterctlMain, rosterMain } from '../../support/roster.ts';
 import { SOAK_ONLY, TIER } from '../../support/tier.ts';
+import { CTL_TIMEOUT_FLAGS } from '../../support/timeouts.ts';
 import { buildVersion, hasCommit } from '../cluster/releases.ts';
 import { TestProcess } from './harness.ts';
 
@@ -46,7 +47,7 @@ afterEach(async () => {
 });
 
 const ctl = (...args: string[]) =>
-  promisify(execFile)(process.execPath, [rosterctlMain, '--endpoints', store.endpoint, ...args]);
+  promisify(execFile)(process.execPath, [rosterctlMain, ...CTL_TIMEOUT_FLAGS, '--endpoints', store.endpoint, ...args]);
 const countKeys = async (prefix: string) => (await client.getPrefix(prefix)).kvs.length;
 
 async function save(path: string, text: string) {

@@ -18,7 +18,7 @@ import { rosterctl } from '../../ctl/run-ctl.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
 import { COMPILE_CACHE_ENV, rosterMain } from '../../support/roster.ts';
-import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
+import { CTL_TIMEOUT_FLAGS, WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
 export interface Reply {
   readonly status: number;
@@ -208,8 +208,7 @@ export class Balancer {
 
   /** Returns what `rosterctl` prints. Its default timeouts are too short next to the other tests. */
   async ctl(...args: string[]): Promise<string> {
-    const timeouts = ['dial', 'command'].map((name) => `--${name}-timeout=${WAIT_TIMEOUT_MS}ms`);
-    const { stdout, stderr } = await rosterctl(['--endpoints', this.store.endpoint, ...timeouts, ...args]);
+    const { stdout, stderr } = await rosterctl(['--endpoints', this.store.endpoint, ...CTL_TIMEOUT_FLAGS, ...args]);
     if (stdout === '') throw new Error(`rosterctl ${args.join(' ')} printed nothing: ${stderr}`);
     return stdout;
   }

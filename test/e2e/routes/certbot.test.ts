@@ -9,6 +9,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, rosterMain } from '../../support/roster.ts';
+import { CTL_TIMEOUT_FLAGS } from '../../support/timeouts.ts';
 import { selectBuilds } from './builds.ts';
 import { HttpsRig, handshake, readStates, until } from './https-rig.ts';
 
@@ -71,7 +72,7 @@ it.for(selectBuilds(['haproxy']))(
       return serialNumber;
     }
 
-    const hook = `${process.execPath} ${rosterctlMain} certificate import --endpoints ${store.endpoint} --secret-key-file ${rig.keyFile}`;
+    const hook = `${process.execPath} ${rosterctlMain} ${CTL_TIMEOUT_FLAGS.join(' ')} certificate import --endpoints ${store.endpoint} --secret-key-file ${rig.keyFile}`;
     const account = ['--agree-tos', '--email=ops@example.com', '--no-eff-email'];
     const first = await runCertbot(
       'certonly',

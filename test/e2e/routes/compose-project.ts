@@ -8,12 +8,13 @@ import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
 import { buildHttpServerCommand, type RunningDocker } from '../../support/docker.ts';
 import { COMPILE_CACHE_ENV, rosterctlMain } from '../../support/roster.ts';
+import { CTL_TIMEOUT_FLAGS } from '../../support/timeouts.ts';
 
 const SCRIPT = fileURLToPath(new URL('../../../examples/routes/deploy.sh', import.meta.url));
 /** Sends SIGNAL to the script before or after one of its `service` subcommands. */
 const ROSTERCTL = `#!/bin/sh
 [ "$2" != "$SIGNAL_BEFORE" ] || exec kill -s "$SIGNAL" $PPID
-'${process.execPath}' '${rosterctlMain}' --command-timeout=30s "$@" || exit
+'${process.execPath}' '${rosterctlMain}' ${CTL_TIMEOUT_FLAGS.join(' ')} "$@" || exit
 [ "$2" != "$SIGNAL_AFTER" ] || kill -s "$SIGNAL" $PPID
 `;
 

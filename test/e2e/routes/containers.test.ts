@@ -9,6 +9,7 @@ import { buildHttpServerCommand, findDockerSkipReason, type RunningDocker, start
 import { findPeer, requirePeers } from '../../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
 import { SOAK_ONLY, TIER } from '../../support/tier.ts';
+import { CTL_TIMEOUT_FLAGS } from '../../support/timeouts.ts';
 import { Balancer } from './balancer.ts';
 import { ComposeProject } from './compose-project.ts';
 
@@ -40,7 +41,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
     const { code, stdout, stderr } = await rosterctl([
       '--endpoints',
       store.endpoint,
-      '--command-timeout=30s',
+      ...CTL_TIMEOUT_FLAGS,
       ...command.split(' '),
     ]);
     expect(code, `${command}: ${stderr}`).toBe(0);
@@ -102,7 +103,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
     }
     for (const [index, answers] of (await Promise.all(loads)).entries())
       expect(answers, PROXY_NAMES[index]).toEqual(['host1/new', 'host1/old', 'host2/new', 'host2/old']);
-    const { stdout } = await rosterctl(['--endpoints', store.endpoint, 'route', 'list']);
+    const { stdout } = await rosterctl(['--endpoints', store.endpoint, ...CTL_TIMEOUT_FLAGS, 'route', 'list']);
     expect(stdout).toMatch(/^shop\.localhost +shop +2\/[23] /m);
     // Their health checks would slow down the remaining tests.
     for (const { api } of engines.values()) await api('DELETE', '/containers/new?force=1');

@@ -15,6 +15,7 @@ import { startEtcd } from '../../support/etcd.ts';
 import { issueOdd } from '../../support/odd-certificates.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { rosterctlMain } from '../../support/roster.ts';
+import { CTL_TIMEOUT_FLAGS } from '../../support/timeouts.ts';
 import { type Build, DEBIAN_BUILDS, selectBuilds } from './builds.ts';
 import { HttpsRig, handshake, readStates, until } from './https-rig.ts';
 
@@ -39,6 +40,7 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
     const run = (...args: string[]) =>
       promisify(execFile)(process.execPath, [
         rosterctlMain,
+        ...CTL_TIMEOUT_FLAGS,
         '--endpoints',
         first.store.endpoint,
         'certificate',
