@@ -171,7 +171,7 @@ export class Pacing {
     const isWaiting = this.isDeferring && !this.isVerifying && this.#rollout.state.health.kind === 'healthy';
     if (!isWaiting && this.failure === undefined) return undefined;
     // Preexisting files have no known release. Report 0, because a host that reports nothing is not listed at all.
-    const { releases } = this.#rollout.target;
+    const releases = this.#rollout.state.health.kind === 'unhealthy' ? {} : this.#rollout.target.releases;
     return Object.fromEntries(Object.keys(this.#latestOffer!.payload.releases).map((key) => [key, releases[key] ?? 0]));
   }
 
@@ -233,8 +233,8 @@ export class Pacing {
     return this.isTargetDue || isRepair ? target.payload.files : undefined;
   }
 
-  /** `status` is that of the admitted files. `isCrashing` is true if the child process is crash-looping. */
-  handleProgress(status: SetStatus | undefined, isCrashing: boolean): void {
+  /** `status` is that of the admitted files. `crash` is set if the child process has crashed since its last reload. */
+  handleProgress(status: SetStatus | undefined, crash: Failure | undefined): void {
     if (!this.#isStarted) return;
     const { isTargetDue } = this;
     this.#isLoaded = status === undefined;
@@ -250,8 +250,10 @@ export class Pacing {
           status.failure,
           isReload,
         );
+      // The child can exit before its files are committed, and its next start may be a long backoff away.
+      else if (!hasFailed && crash !== undefined) this.recordFailure('exited', crash);
     }
-    if (status === undefined && !isCrashing) this.#confirmHealth(isTargetDue);
+    if (status === undefined && crash === undefined) this.#confirmHealth(isTargetDue);
   }
 
   recordFailure(reason: string, cause: Failure, isInconclusive = false): void {

@@ -343,7 +343,9 @@ export class ResourceSet {
     const { reload, checkCommand } = this.resource;
     const options = {
       // During a turn, a rollback also shows whether another resource's files have caused the failure.
-      rollback: !this.pacing?.isTargetFinal && (reload.rollback || this.pacing?.isVerifying === true),
+      rollback:
+        !this.pacing?.isTargetFinal &&
+        (reload.rollback || (this.pacing?.isVerifying === true && files.hasPreviousFiles)),
       // After a failed turn, the files that the service last loaded can be the ones that failed.
       triesPrevious: this.pacing?.isRecovering === false && files.hasPreviousFiles,
       checksInPlace: checkCommand !== undefined,
@@ -376,7 +378,7 @@ export class ResourceSet {
   /** Called when the status of a set may have changed. */
   handleProgress(): void {
     for (const targets of this.#targets) targets.finish();
-    this.pacing?.handleProgress(this.#sets[0]!.status, this.#crash !== undefined);
+    this.pacing?.handleProgress(this.#sets[0]!.status, this.#crash);
   }
 
   /** Aborts current and future checks. Called when the resource is removed or redefined, or the renderer stops. */

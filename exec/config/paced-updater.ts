@@ -118,7 +118,7 @@ export class PacedUpdater extends Updater {
   protected override report(): void {
     if (this.applied === undefined) return;
     const { config } = this;
-    const { target, failure, phase } = this.#rollout.state;
+    const { target, failure, phase, health } = this.#rollout.state;
     const isServing = this.isServing(target.payload.environment);
     if (failure === undefined && (!isServing || this.runs(config.value))) {
       if (isServing) config.evaluation?.report();
@@ -131,7 +131,8 @@ export class PacedUpdater extends Updater {
       const release = failure?.values.payload.releases[prefix];
       const isRejected = failure !== undefined && release !== undefined && this.#isChanged(prefix);
       const rejection = isRejected ? { release, why: `the command ${failure.reason}` } : undefined;
-      config.reportOutcome(prefix, { runs: target.payload.releases[prefix], rejection });
+      const runs = failure !== undefined && health.kind === 'unhealthy' ? 0 : target.payload.releases[prefix];
+      config.reportOutcome(prefix, { runs, rejection });
     }
     // Also report why the latest keys are invalid.
     if (config.evaluation?.isCurrent === false) config.evaluation.report();

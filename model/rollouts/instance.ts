@@ -79,6 +79,8 @@ export interface RolloutFailure<V> {
   readonly halt: 'pending' | 'recorded' | 'none';
   /** Set if the values have merely failed to cure the instance, which may have another cause. */
   readonly isInconclusive?: boolean;
+  /** Set once the application has exited with `previous` too. Its first exit after this time retries the values. */
+  readonly retryMs?: number;
   /** Set if a load balancer has found the instance failing real requests. */
   readonly isFinding?: boolean;
 }
@@ -234,6 +236,8 @@ export function transition<V extends ValueSet>(
       if (state.startedMs === undefined || event.isHealthy === (health.kind === 'healthy')) return state;
       if (event.isHealthy) return { ...state, health: { kind: 'healthy', sinceMs: nowMs, isStable: false } };
       if (phase.kind === 'restarting') return fail(state, phase.previous, `became unhealthy${nameCheck(policy)}`);
+      // A brief recovery does not make this a new failure.
+      if (phase.kind === 'curing') return { ...state, health: { kind: 'unhealthy' } };
       return {
         ...state,
         health: { kind: 'unhealthy' },
@@ -469,7 +473,9 @@ function recoverFromExit<V extends ValueSet>(
   if (wanted.id === failure?.values.id) {
     if (failure.halt !== 'none' || failure.isInconclusive || isInconclusive) return giveUp(state);
     // The application exits with both values, so either may turn out to be the ones that work.
-    return { ...giveUp(state), failure: { ...failure, isInconclusive: true }, wantedSinceMs: nowMs + CURE_RETRY_MS };
+    const { retryMs = nowMs + CURE_RETRY_MS } = failure;
+    if (isHalted || nowMs < retryMs) return { ...giveUp(state), failure: { ...failure, retryMs } };
+    return moveToTarget(state, wanted, { kind: 'curing', previous: target, isFinal: true });
   }
   if (phase.kind === 'starting' && phase.isFallback) return leaveFallback(state, policy);
   return isHalted ? giveUp(state) : moveToTarget(state, wanted, { kind: 'curing', previous: target });

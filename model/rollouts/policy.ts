@@ -37,7 +37,7 @@ export const YIELD_MS = 30_000;
 export const RECONNECT_GRACE_MS = 10_000;
 /** After a resume, the instance that failed lets the others join the queue first. */
 export const RETRY_DELAY_MS = 3_000;
-/** How long an application that exits with both its previous and the new values stays on the previous ones. */
+/** The minimum time that an application that exits with both its previous and the new values stays on the previous ones. */
 export const CURE_RETRY_MS = 30_000;
 
 /** A turn asks this many instances whether they are serving, in one transaction per 100. */

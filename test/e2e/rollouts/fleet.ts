@@ -12,7 +12,7 @@ import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
-import { byTier } from '../../support/tier.ts';
+import { TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 import { TestProcess } from '../discovery/harness.ts';
 
 export const PREFIX = '/config/web/';
@@ -21,7 +21,7 @@ export type SupervisorKind = (typeof SUPERVISOR_KINDS)[number];
 export type Fault = 'crashing' | 'hanging' | 'failing';
 
 /** Concurrent tests share the CPU, so each one can take as long as its whole file. */
-export const CONCURRENT_TEST_OPTIONS = { concurrent: true, timeout: byTier({ ci: 300_000, soak: 3_600_000 }) };
+export const CONCURRENT_TEST_OPTIONS = { concurrent: true, timeout: TEST_TIMEOUT_MS };
 
 const PROGRAM = fileURLToPath(new URL('program.cjs', import.meta.url));
 
@@ -55,7 +55,7 @@ interface Store {
 }
 
 export const waitUntil = (check: () => unknown, interval = 100): Promise<unknown> =>
-  vi.waitFor(check, { timeout: byTier({ ci: 60_000, soak: 600_000 }), interval });
+  vi.waitFor(check, { timeout: WAIT_TIMEOUT_MS, interval });
 
 export class Fleet {
   readonly directory = mkdtempSync(join(tmpdir(), 'roster-rollouts-'));

@@ -18,8 +18,12 @@ describe('a renderer that starts while its service is down', CONCURRENT_TEST_OPT
     const { length } = fleet.events;
     fleet.setFault('10', 'crashing');
     await fleet.restart(fleet.instances[0]!);
-    const listStarts = () => fleet.events.slice(length).map((line) => line.split(' ')[1]);
-    await waitUntil(() => expect(listStarts().join()).toContain('20,10,10,10'));
+    await fleet.add('exec_cmd', 1, { deadline: '1h' });
+    for (const { name, process: renderer } of fleet.instances) {
+      const listStarts = () => fleet.events.slice(length).flatMap((line) => line.split(`${name} `)[1] ?? []);
+      await waitUntil(() => expect(listStarts().join()).toContain('20,10,10'));
+      expect(renderer.stderr).not.toContain('ENOENT');
+    }
     fleet.setFault('10', 'none');
     await fleet.waitUntilServing('10');
     await fleet.waitForStatus('halted');

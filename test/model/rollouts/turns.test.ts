@@ -113,6 +113,8 @@ it('returns to the previous values if an untested change cures nothing, and ends
   expect(decide(...reverted, { kind: 'health', isHealthy: true })).toEqual(['a', 'stay']);
   expect(decide(...reverted, { kind: 'health', isHealthy: true }, POLICY.minHealthyMs)).toEqual(['a', 'queue']);
   expect(decide(...reverted, deadline)).toEqual(['a', 'cure']);
+  const briefRecovery = [{ kind: 'health', isHealthy: true }, 5_000, { kind: 'health', isHealthy: false }] as const;
+  expect(decide(...reverted, ...briefRecovery, deadline)).toEqual(['a', 'cure']);
   expect(decide(...reverted, deadline, ...cure, deadline)).toEqual(['b', 'stay']);
 });
 
@@ -120,16 +122,17 @@ it('alternates between the previous and the new values while the application exi
   const exit = { kind: 'exited', reason: 'exited', isClean: false, isRollingOut: false, isHalted: false } as const;
   const started = { kind: 'started' } as const;
   const reverted = [{ kind: 'offer', values: b2 }, exit, started, exit, started] as const;
-  const decide = (waitMs: number, ...steps: Step[]) => {
-    const state = run(a1, ...steps);
-    return [state.target.id, decideAction(state, GROUP, POLICY, POLICY.minHealthyMs + waitMs).kind];
-  };
-  expect(decide(3_600_000, ...reverted, { ...exit, isInconclusive: true })).toEqual(['a', 'stay']);
-  expect(decide(29_999, ...reverted, exit)).toEqual(['a', 'stay']);
-  expect(decide(30_000, ...reverted, exit, 20_000, exit)).toEqual(['a', 'cure']);
-  const retried = [...reverted, exit, 30_000, { kind: 'cure', isHalted: false }, started, exit, started, exit] as const;
-  expect(decide(59_999, ...retried)).toEqual(['a', 'stay']);
-  expect(decide(60_000, ...retried)).toEqual(['a', 'cure']);
+  const findTarget = (...steps: Step[]) => run(a1, ...reverted, ...steps).target.id;
+  const failedReload = { ...exit, isInconclusive: true };
+  expect(findTarget(failedReload, 30_000, failedReload)).toBe('a');
+  expect(findTarget(exit, 29_999, exit)).toBe('a');
+  expect(findTarget(exit, 20_000, exit, 10_000, exit)).toBe('b');
+  expect(findTarget(exit, 30_000, { ...exit, isHalted: true })).toBe('a');
+  const retried = [exit, 30_000, exit, started, exit, started, exit] as const;
+  expect(findTarget(...retried, 29_999, exit)).toBe('a');
+  expect(findTarget(...retried, 30_000, exit)).toBe('b');
+  // An application that has stopped exiting may have recovered.
+  expect(decideAction(run(a1, ...reverted, exit), GROUP, POLICY, 3_600_000).kind).toBe('stay');
 });
 
 describe('an instance that starts behind its group', () => {
@@ -148,7 +151,6 @@ describe('an instance that starts behind its group', () => {
     expect([1, 2, 3].map((count) => failTimes(count).target.id)).toEqual(['b', 'a', 'a']);
     expect(failTimes(3).failure?.halt).toBe('none');
     expect(decideAction(failTimes(3), { ...GROUP, halts: [halt] }, POLICY, 3_600_000).kind).toBe('stay');
-    expect(decideAction(failTimes(3), GROUP, POLICY, 3_600_000).kind).toBe('cure');
     expect(failTimes(2, { ...POLICY, minAvailable: 0 }).target.id).toBe('b');
   });
 
