@@ -260,7 +260,11 @@ export class Pacing {
     if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
     if (!this.isDeferring) this.#failureCause = cause;
     this.#unjudgedFailures++;
-    void this.#rollout.noteExit({ reason, isClean: false, isInconclusive }).finally(() => this.#unjudgedFailures--);
+    void this.#rollout.noteExit({ reason, isClean: false, isInconclusive }).finally(() => {
+      this.#unjudgedFailures--;
+      // If the child stops exiting, only a probe can tell whether it has recovered.
+      if (this.#rollout.state.failure?.retryMs !== undefined) this.#startProbing(false);
+    });
   }
 
   async close(): Promise<void> {

@@ -79,7 +79,7 @@ export interface RolloutFailure<V> {
   readonly halt: 'pending' | 'recorded' | 'none';
   /** Set if the values have merely failed to cure the instance, which may have another cause. */
   readonly isInconclusive?: boolean;
-  /** Set once the application has exited with `previous` too. Its first exit after this time retries the values. */
+  /** Set once the application has exited with `previous` too. The first exit or failed check after this time retries the values. */
   readonly retryMs?: number;
   /** Set if a load balancer has found the instance failing real requests. */
   readonly isFinding?: boolean;
@@ -233,6 +233,7 @@ export function transition<V extends ValueSet>(
     case 'drain':
       return event.isDrained === state.isDrained ? state : { ...state, isDrained: event.isDrained };
     case 'health':
+      if (!event.isHealthy && health.kind === 'unhealthy') return permitRetry(state, nowMs);
       if (state.startedMs === undefined || event.isHealthy === (health.kind === 'healthy')) return state;
       if (event.isHealthy) return { ...state, health: { kind: 'healthy', sinceMs: nowMs, isStable: false } };
       if (phase.kind === 'restarting') return fail(state, phase.previous, `became unhealthy${nameCheck(policy)}`);
@@ -430,6 +431,12 @@ function revertCure<V extends ValueSet>(
   };
   const reverted = moveToTarget(state, previous, { kind: 'curing', previous });
   return { ...reverted, failure: reverted.failure ?? (values.id === wanted.id ? failure : undefined) };
+}
+
+function permitRetry<V>(state: InstanceRolloutState<V>, nowMs: number): InstanceRolloutState<V> {
+  const { failure } = state;
+  if (failure?.retryMs === undefined || nowMs < failure.retryMs || failure.isInconclusive) return state;
+  return { ...state, failure: { ...failure, isInconclusive: true } };
 }
 
 function isCausedByChange(

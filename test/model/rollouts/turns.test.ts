@@ -132,7 +132,11 @@ it('alternates between the previous and the new values while the application exi
   expect(findTarget(...retried, 29_999, exit)).toBe('a');
   expect(findTarget(...retried, 30_000, exit)).toBe('b');
   // An application that has stopped exiting may have recovered.
-  expect(decideAction(run(a1, ...reverted, exit), GROUP, POLICY, 3_600_000).kind).toBe('stay');
+  const decide = (...steps: Step[]) =>
+    decideAction(run(a1, ...reverted, exit, ...steps), GROUP, POLICY, 3_600_000).kind;
+  expect(decide(60_000)).toBe('stay');
+  expect(decide(29_999, { kind: 'health', isHealthy: false })).toBe('stay');
+  expect(decide(30_000, { kind: 'health', isHealthy: false })).toBe('cure');
 });
 
 describe('an instance that starts behind its group', () => {
