@@ -17,6 +17,8 @@ export type SetStatus =
       readonly failure: Failure;
       /** What became of the files. */
       readonly outcome: string;
+      /** Whether the files failed on their own, and the service then loaded the previous ones. */
+      readonly isRolledBack?: boolean;
       readonly retryMs: number;
       readonly isRetrying: boolean;
     };
@@ -49,7 +51,8 @@ function findStatus(
       const suspicion = batch.hasFailed ? '' : ' (other changes shared this reload)';
       const restored = retry.cause === 'rollback' && !isFallback ? '; rolled back to the previous files' : '';
       const kind = isFallback ? 'fallback' : 'failed';
-      return { kind, failure: batch.failure, outcome: suspicion + restored, retryMs, isRetrying };
+      const isRolledBack = batch.hasFailed && retry.cause === 'rollback';
+      return { kind, failure: batch.failure, outcome: suspicion + restored, isRolledBack, retryMs, isRetrying };
     }
     if (outage === undefined) return { kind: 'bisecting', failure: batch.failure, retryMs };
   }

@@ -253,6 +253,9 @@ export class Pacing {
       // The child can exit before its files are committed, and its next start may be a long backoff away.
       else if (!hasFailed && crash !== undefined) this.recordFailure('exited', crash);
     }
+    // The previous files work after all, so the next attempt needs a turn.
+    if (this.#isFinalCure && this.isVerifying && !this.isJudging && status?.kind === 'failed' && status.isRolledBack)
+      this.recordFailure(STAGE_REASONS.reload!, status.failure, true);
     if (status === undefined && crash === undefined) this.#confirmHealth(isTargetDue);
   }
 

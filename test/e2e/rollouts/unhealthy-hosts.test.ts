@@ -1,7 +1,7 @@
-/** Tests a renderer that starts while its service is down. */
+/** Tests renderers whose service is already down. */
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
-import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, waitUntil } from './fleet.ts';
+import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, PREFIX, waitUntil } from './fleet.ts';
 
 describe('a renderer that starts while its service is down', CONCURRENT_TEST_OPTIONS, () => {
   it('ends on the previous files during a halt, and recovers with them', async (context) => {
@@ -49,4 +49,37 @@ describe('a renderer that starts while its service is down', CONCURRENT_TEST_OPT
     await fleet.waitUntilServing('20');
     await fleet.waitUntilSettled();
   });
+});
+
+it('a host stays on previous files that work after its last cure fails', CONCURRENT_TEST_OPTIONS, async (context) => {
+  const fleet = await Fleet.start(context);
+  await fleet.publishOk('10');
+  // The new files never work, and the outage ends when the host first tries them.
+  fleet.write(
+    'probe.sh',
+    `cd ${fleet.directory}; [ "$(cat web-1/pool)" = 10 ] || { rm -f down; exit 1; }; [ ! -e down ]`,
+  );
+  const probe = `probe_cmd = "sh ${fleet.directory}/probe.sh"\nprobe_cmd_timeout = "5s"`;
+  await fleet.add('exec_cmd', 1, { fields: `max_parallel = 1\nmin_healthy = "1h"\n${probe}` });
+  const [{ process: renderer, port }] = fleet.instances as [Instance];
+  const waitForRecord = (pattern: RegExp) =>
+    waitUntil(async () =>
+      expect(await fleet.ctlOk(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`)).toMatch(pattern),
+    );
+  const waitForReturn = async (count: number) => {
+    await waitUntil(() => expect(renderer.stderr.match(/this instance .* previous values/g)).toHaveLength(count));
+    // The record names the check until it passes.
+    await waitForRecord(/^(?!.*"check").*returned to its previous values/m);
+    await fleet.waitUntilServing('10');
+  };
+  await renderer.waitForLog('reloaded');
+  fleet.write('down', '');
+  await waitForRecord(/"availability":"unhealthy"/);
+  await fleet.publishOk('20');
+  await waitForReturn(1);
+
+  // Both versions have now failed, so the host tries to end on the new one.
+  await fetch(`http://127.0.0.1:${port}/crash`).catch(() => {});
+  await waitForReturn(2);
+  await fleet.waitForStatus('web-1 is restarting: it failed its reload or probe_cmd and returned');
 });
