@@ -255,7 +255,7 @@ export class Pacing {
     }
     // The previous files work after all, so the next attempt needs a turn.
     if (this.#isFinalCure && this.isVerifying && !this.isJudging && status?.kind === 'failed' && status.isRolledBack)
-      this.recordFailure(STAGE_REASONS.reload!, status.failure, true);
+      this.recordFailure(STAGE_REASONS.reload!, status.failure);
     if (status === undefined && crash === undefined) this.#confirmHealth(isTargetDue);
   }
 

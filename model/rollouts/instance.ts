@@ -79,7 +79,7 @@ export interface RolloutFailure<V> {
   readonly halt: 'pending' | 'recorded' | 'none';
   /** Set if the values have merely failed to cure the instance, which may have another cause. */
   readonly isInconclusive?: boolean;
-  /** Set once the application has exited with `previous` too. The first exit or failed check after this time retries the values. */
+  /** Set once `previous` has failed too. The first exit or failed check after this time retries the values. */
   readonly retryMs?: number;
   /** Set if a load balancer has found the instance failing real requests. */
   readonly isFinding?: boolean;
@@ -419,7 +419,7 @@ function revertCure<V extends ValueSet>(
   state: InstanceRolloutState<V>,
   previous: V,
   cause: string,
-  isInconclusive: boolean,
+  details: Pick<RolloutFailure<V>, 'isInconclusive' | 'retryMs'>,
 ): InstanceRolloutState<V> {
   const { target: values, wanted } = state;
   const failure: RolloutFailure<V> = {
@@ -427,7 +427,7 @@ function revertCure<V extends ValueSet>(
     previous,
     reason: `${cause} ${REVERTED_SUFFIX}`,
     halt: 'none',
-    isInconclusive,
+    ...details,
   };
   const reverted = moveToTarget(state, previous, { kind: 'curing', previous });
   return { ...reverted, failure: reverted.failure ?? (values.id === wanted.id ? failure : undefined) };
@@ -456,8 +456,13 @@ function attributeExit<V extends ValueSet>(
   const { phase, target } = state;
   if (!('previous' in phase) || phase.previous.id === target.id) return undefined;
   const { previous } = phase;
-  if (phase.kind === 'curing')
-    return exit.isClean ? undefined : revertCure(state, previous, exit.reason, exit.isInconclusive === true);
+  if (phase.kind === 'curing') {
+    const details = {
+      isInconclusive: exit.isInconclusive === true,
+      ...(phase.isFinal && { retryMs: nowMs + CURE_RETRY_MS }),
+    };
+    return exit.isClean ? undefined : revertCure(state, previous, exit.reason, details);
+  }
   // Workers exit by design. With no group to protect, a job may also finish within its turn.
   if (exit.isClean && (phase.kind === 'probation' || phase.isAlone)) return undefined;
   return phase.kind === 'restarting' || isCausedByChange(state, exit, nowMs)
@@ -505,7 +510,7 @@ function tick<V extends ValueSet>(
   if (phase.kind === 'restarting')
     return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);
   if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id && guardsAvailability(policy))
-    return revertCure(state, phase.previous, `stayed unhealthy${nameCheck(policy)}`, true);
+    return revertCure(state, phase.previous, `stayed unhealthy${nameCheck(policy)}`, { isInconclusive: true });
   if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id) return leaveFallback(state, policy);
   return giveUp(state);
 }

@@ -137,6 +137,9 @@ it('alternates between the previous and the new values while the application exi
   expect(decide(60_000)).toBe('stay');
   expect(decide(29_999, { kind: 'health', isHealthy: false })).toBe('stay');
   expect(decide(30_000, { kind: 'health', isHealthy: false })).toBe('cure');
+  const failedCheck = { kind: 'health', isHealthy: false } as const;
+  const relapse = [30_000, exit, started, exit, ...START, failedCheck, POLICY.healthyDeadlineMs] as const;
+  expect(decide(...relapse, failedCheck)).toBe('cure');
 });
 
 describe('an instance that starts behind its group', () => {
