@@ -233,8 +233,11 @@ export class Pacing {
     return this.isTargetDue || isRepair ? target.payload.files : undefined;
   }
 
-  /** `status` is that of the admitted files. `crash` is set if the child process has crashed since its last reload. */
-  handleProgress(status: SetStatus | undefined, crash: Failure | undefined): void {
+  /**
+   * `status` is that of the admitted files. `crash` is set if the child process has crashed since its last reload.
+   * `hasReloaded` is false for a child that has started with unchanged files, and so without a probe.
+   */
+  handleProgress(status: SetStatus | undefined, crash: Failure | undefined, hasReloaded: boolean): void {
     if (!this.#isStarted) return;
     const { isTargetDue } = this;
     this.#isLoaded = status === undefined;
@@ -256,7 +259,7 @@ export class Pacing {
     // The previous files work after all, so the next attempt needs a turn.
     if (this.#isFinalCure && this.isVerifying && !this.isJudging && status?.kind === 'failed' && status.isRolledBack)
       this.recordFailure(STAGE_REASONS.reload!, status.failure);
-    if (status === undefined && crash === undefined) this.#confirmHealth(isTargetDue);
+    if (status === undefined && crash === undefined) this.#confirmHealth(isTargetDue && hasReloaded);
   }
 
   recordFailure(reason: string, cause: Failure, isInconclusive = false): void {

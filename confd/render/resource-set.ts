@@ -378,7 +378,7 @@ export class ResourceSet {
   /** Called when the status of a set may have changed. */
   handleProgress(): void {
     for (const targets of this.#targets) targets.finish();
-    this.pacing?.handleProgress(this.#sets[0]!.status, this.#crash);
+    this.pacing?.handleProgress(this.#sets[0]!.status, this.#crash, this.#reloadCount > 0);
   }
 
   /** Aborts current and future checks. Called when the resource is removed or redefined, or the renderer stops. */

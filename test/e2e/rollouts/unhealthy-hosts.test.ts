@@ -8,7 +8,8 @@ describe('a renderer that starts while its service is down', CONCURRENT_TEST_OPT
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);
     await fleet.publishOk('10');
-    await fleet.add('exec_cmd', 1, { deadline: '1h' });
+    // The program crashes only after min_healthy, so it must not count as healthy before its first probe.
+    await fleet.add('exec_cmd', 1, { deadline: '1h', startMs: 600 });
     await fleet.waitUntilSettled();
     fleet.setFault('20', 'crashing');
     await fleet.publishOk('20');
