@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { it } from 'vitest';
+import { expect, it } from 'vitest';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { startCluster, startRoster } from '../support/roster.ts';
@@ -11,9 +11,14 @@ import {
   HEALTH_CHECK_COMMAND,
   INITIAL_CLUSTER,
 } from './members.ts';
-import { allocateMemberPorts, followPage, formatWaitLoop } from './pages.ts';
+import { allocateMemberPorts, followPage, formatWaitLoop, replacePlaceholders } from './pages.ts';
 
 const DISCOVERY_FLAGS = '--discovery-token TOKEN --discovery-endpoints http://meet.example.org:2379';
+
+it('keeps a free port that contains a port on the page', () => {
+  const replace = { 'a:2379': 'b:23790', 'b:2379': 'b:18500', '8500 ': '10000 ' };
+  expect(replacePlaceholders('a:2379 b:2379 c:8500 ', replace)).toBe('b:23790 b:18500 c:10000 ');
+});
 
 it('the commands on the operations page start a member and a cluster', async () => {
   const { env } = await allocateMemberPorts();

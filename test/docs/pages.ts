@@ -154,7 +154,7 @@ export async function followPage(
   ];
   expect(unused, `steps and addresses that ${page} does not have`).toEqual([]);
   const adapted = scripts.map((script) => ({
-    commands: placeholders.reduce((text, placeholder) => text.replaceAll(placeholder, replace[placeholder]!), script),
+    commands: replacePlaceholders(script, replace),
     printed: undefined,
   }));
   // Never connect to a real store that happens to be running on this machine.
@@ -165,6 +165,19 @@ export async function followPage(
     if (typeof expectedOutput === 'string') expect(printed[i], commands).toBe(expectedOutput);
     else expect(printed[i], commands).toMatch(expectedOutput);
   }
+}
+
+/** Never splits a number, because an earlier replacement may have inserted a port such as 23790. */
+export function replacePlaceholders(script: string, replacements: Readonly<Record<string, string>>): string {
+  let text = script;
+  for (const [placeholder, replacement] of Object.entries(replacements)) {
+    text = text.replaceAll(placeholder, (match: string, offset: number, whole: string) => {
+      const isInsideNumber =
+        /^\d\d/.test(whole.slice(offset + match.length - 1)) || /\d\d$/.test(whole.slice(0, offset + 1));
+      return isInsideNumber ? match : replacement;
+    });
+  }
+  return text;
 }
 
 function applyStep(commands: string, step: Step): string {
