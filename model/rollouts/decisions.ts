@@ -152,7 +152,8 @@ function decideCure(
   if (health.kind === 'unhealthy' || phase.kind === 'curing') return { kind: 'cure' };
   // An application that is still starting is not yet unhealthy, and must not spread a change that it has just avoided.
   // Files that it found on disk can be of any age, so they get no such protection once the group runs the change.
-  const isOutdated = state.target.change === undefined && isBaseline(state.wanted.change, group);
+  const isOutdated =
+    guardsAvailability(policy) && state.target.change === undefined && isBaseline(state.wanted.change, group);
   if ((state.isFirstWanted && !isOutdated) || state.startedMs === undefined) return STAY;
   const untilMs = state.startedMs + YIELD_MS;
   return nowMs < untilMs ? { kind: 'stay', untilMs } : { kind: 'cure' };

@@ -170,6 +170,14 @@ describe('an instance that starts behind its group', () => {
   ])('decides how to restart if it is not healthy with %s', (_name, target, baseline, nowMs, expected) => {
     expect(decideAction(boot(b2, target, [started]), withBaseline(baseline), POLICY, nowMs).kind).toBe(expected);
   });
+
+  it('keeps outdated files until its deadline with a minimum of 0', () => {
+    const policy = { ...POLICY, minAvailable: 0 };
+    const decide = (waitMs: number) =>
+      decideAction(boot(b2, onDisk, [started, waitMs], policy), withBaseline(b2), policy, waitMs).kind;
+    expect(decide(policy.healthyDeadlineMs - 1)).toBe('stay');
+    expect(boot(b2, onDisk, [started, policy.healthyDeadlineMs], policy).target.id).toBe('b');
+  });
 });
 
 it('restarts an unhealthy instance at once and for good with a minimum of 0', () => {
