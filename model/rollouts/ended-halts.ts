@@ -1,6 +1,5 @@
 /** Determines which stored halts have ended. Instances delete ended halts, but there may be no instance running. */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
-import { groupBy } from '../grouping.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
 import { listEntries, type Store, type StoreEntry } from '../store.ts';
 import { matchesStamps, type RolloutChange, type Stamps } from './change.ts';
@@ -27,7 +26,7 @@ export async function readRollouts(store: Store, source: HaltSource, prefix: Byt
   return groups;
 }
 
-/** Omits the halts that were resumed, and the halts and crashes of values that have been replaced. */
+/** Omits the halts that were resumed or whose values have been replaced, and the crashes that precede the last write. */
 export async function withoutEndedHalts(source: HaltSource, group: GroupProgress): Promise<GroupProgress> {
   if (group.halts.length + group.crashes.length === 0) return group;
   const resumption = parseResumption((await source.readValue(encodeUtf8(formatResumeKey(group.prefix)))) ?? '');
@@ -35,11 +34,11 @@ export async function withoutEndedHalts(source: HaltSource, group: GroupProgress
   for (const halt of withoutResumedHalts(group, resumption.halts).halts) {
     if (halt.record === undefined || !(await hasNewerValues(source, halt.record.change))) halts.push(halt);
   }
-  const crashes = [];
-  // A whole group can crash with the same change.
-  for (const [, same] of groupBy(group.crashes, ({ change }) => JSON.stringify(change.stamps))) {
-    if (same[0] !== undefined && !(await hasNewerValues(source, same[0].change))) crashes.push(...same);
-  }
+  // Comparing values instead would let a rollback revive the report of an instance that has since recovered.
+  const stamps = await source.readStamps([
+    ...new Set(group.crashes.flatMap(({ change }) => Object.keys(change.stamps))),
+  ]);
+  const crashes = group.crashes.filter(({ change }) => matchesStamps(change.stamps, stamps));
   return { ...group, halts, crashes };
 }
 

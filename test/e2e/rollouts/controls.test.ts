@@ -94,8 +94,11 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     for (const text of [await fleet.status(), (await fleet.ctl('failing')).stdout])
       for (const line of lines) expect(text).toContain(line);
     expect((await fleet.ctl(`config status ${PREFIX}`)).code).toBe(2);
-    await fleet.ctlOk(`config rollback ${PREFIX}`);
-    expect([(await fleet.ctl('failing')).code, await readMetric(fleet, 'crashing')]).toEqual([0, 0]);
+    // The second change restores the values that the program crashed with, which must not revive the report.
+    for (const command of [`rollback ${PREFIX}`, `publish ${PREFIX} pool=20 -m Retry`]) {
+      await fleet.ctlOk(`config ${command}`);
+      expect([(await fleet.ctl('failing')).code, await readMetric(fleet, 'crashing')], command).toEqual([0, 0]);
+    }
   });
 
   it.for(['roster exec', 'exec_cmd'] as const)(
