@@ -284,7 +284,9 @@ describe.for(only('haproxy', 'nginx'))('real requests through %s', { concurrent:
     await writeFile(join(confDir, `templates/${proxy}.tmpl`), read('go'));
     await writeFile(join(confDir, 'conf.d/proxy.toml'), `${read('toml')}\nreload_cmd = "true"\n`);
     const fields = { tags: ['blue'], attrs: { zone: 'a' } };
-    await balancer.register('web/good', [], { ...fields, port: await listen((_, reply) => reply.end('{}'), context) });
+    // With only one of these, the route would fail half of its requests, which is the threshold for a finding.
+    for (const key of ['web/good', 'web/other'])
+      await balancer.register(key, [], { ...fields, port: await listen((_, reply) => reply.end('{}'), context) });
     const port = await listen((_, response) => response.writeHead(500).end(), context);
     await balancer.register('web/bad', [], { ...fields, port });
     const flags = [`--node=${store.endpoint}`, `--confdir=${confDir}`, `--state-dir=${join(directory, 'state')}`];
