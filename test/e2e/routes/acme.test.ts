@@ -27,6 +27,13 @@ async function expectServed({ balancers, pebble }: HttpsRig, host: string): Prom
   });
 }
 
+function expectOrders({ balancers, pebble }: HttpsRig, count: number): void {
+  const events = balancers.flatMap(({ log }) => log.match(/.*(?:ordering|obtain) a certificate.*/g) ?? []);
+  // Pebble gives its name server, which runs in this process, only 2 s. A busy machine can therefore fail a valid order.
+  const timeouts = events.filter((event) => /while resolving URL .* i\/o timeout/.test(event));
+  expect(pebble.countOrders() - timeouts.length, events.join('\n')).toBe(count);
+}
+
 describe.skipIf(pebble === undefined).concurrent('automatic certificates', () => {
   it.for(selectBuilds(DEBIAN_BUILDS))(
     'are served by both load balancers with %s, whichever one receives the challenge',
@@ -58,7 +65,7 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
         await expectServed(rig, `${name}.example.com`);
         expect(await other.ask(`${name}.example.com`, '/', { ca: rig.pebble.root })).toBe(name);
       }
-      expect(rig.pebble.countOrders()).toBe(4);
+      expectOrders(rig, 4);
       for (const { log } of rig.balancers)
         expect(log).not.toMatch(/"obtaining certificate","identifier":"\w+\.example\.com"/);
 
@@ -100,7 +107,7 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
     await issuer.start([`--secret-key-file=${rig.keyFile}`, ...rig.acmeFlags], true);
     await expectServed(rig, 'b.example.com');
     expect(await expectServed(rig, 'a.example.com')).toBe(serial);
-    expect(rig.pebble.countOrders()).toBe(2);
+    expectOrders(rig, 2);
   });
 
   it.skipIf(!haproxy?.program)(
