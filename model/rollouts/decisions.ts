@@ -142,7 +142,7 @@ function decideCure(
   // These values have failed to cure the instance. It retries once, after the previous values have had their chance.
   const mayRetry = state.startedMs !== undefined && (phase.kind !== 'curing' || isChangeTested(state, group));
   if (failure !== undefined && (!failure.isInconclusive || !mayRetry)) return STAY;
-  if (trouble !== undefined && phase.kind !== 'curing' && guardsAvailability(policy)) {
+  if (trouble !== undefined && guardsAvailability(policy)) {
     if (nowMs < trouble.sinceMs + SUSTAINED_MS) return { kind: 'stay', untilMs: trouble.sinceMs + SUSTAINED_MS };
     // The failure of a shared dependency must not release an untested change to the instances that were waiting.
     if (trouble.healthyMs > state.behindSinceMs && !isChangeTested(state, group)) return { kind: 'queue' };

@@ -170,6 +170,9 @@ export type InstanceEvent<V> =
 
 const REVERTED_SUFFIX = 'and returned to its previous values';
 
+/** Lasts from the start of a cure until the application is stable, so that a brief recovery does not earn it a turn. */
+const LASTING_TROUBLE = { sinceMs: Number.NEGATIVE_INFINITY, healthyMs: Number.NEGATIVE_INFINITY };
+
 const nameCheck = ({ healthCheck }: RolloutPolicy): string => (healthCheck === undefined ? '' : ` (${healthCheck})`);
 
 const isCanary = ({ change }: ValueSet): boolean => isCanaryTrack(change?.track ?? '');
@@ -237,8 +240,6 @@ export function transition<V extends ValueSet>(
       if (state.startedMs === undefined || event.isHealthy === (health.kind === 'healthy')) return state;
       if (event.isHealthy) return { ...state, health: { kind: 'healthy', sinceMs: nowMs, isStable: false } };
       if (phase.kind === 'restarting') return fail(state, phase.previous, `became unhealthy${nameCheck(policy)}`);
-      // A brief recovery does not make this a new failure.
-      if (phase.kind === 'curing') return { ...state, health: { kind: 'unhealthy' } };
       return {
         ...state,
         health: { kind: 'unhealthy' },
@@ -339,7 +340,7 @@ function moveToTarget<V extends ValueSet>(
     fallback: undefined,
     startedMs: undefined,
     health: { kind: 'unknown' },
-    trouble: undefined,
+    trouble: phase.kind === 'curing' ? LASTING_TROUBLE : undefined,
     failure,
     hasPassed: false,
   };

@@ -115,6 +115,9 @@ it('returns to the previous values if an untested change cures nothing, and ends
   expect(decide(...reverted, deadline)).toEqual(['a', 'cure']);
   const briefRecovery = [{ kind: 'health', isHealthy: true }, 5_000, { kind: 'health', isHealthy: false }] as const;
   expect(decide(...reverted, ...briefRecovery, deadline)).toEqual(['a', 'cure']);
+  expect(decide(...reverted, deadline, ...briefRecovery)).toEqual(['a', 'cure']);
+  const recovery = [briefRecovery[0], POLICY.minHealthyMs, briefRecovery[2]] as const;
+  expect(decide(...reverted, deadline, ...recovery)).toEqual(['a', 'queue']);
   expect(decide(...reverted, deadline, ...cure, deadline)).toEqual(['b', 'stay']);
 });
 
@@ -140,6 +143,8 @@ it('alternates between the previous and the new values while the application exi
   const failedCheck = { kind: 'health', isHealthy: false } as const;
   const relapse = [30_000, exit, started, exit, ...START, failedCheck, POLICY.healthyDeadlineMs] as const;
   expect(decide(...relapse, failedCheck)).toBe('cure');
+  // A probe that passed just before an exit can be reported after it.
+  expect(decide(1, START[1], failedCheck, 30_000, failedCheck)).toBe('cure');
 });
 
 describe('an instance that starts behind its group', () => {
