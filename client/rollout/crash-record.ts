@@ -23,8 +23,9 @@ export async function recordCrash(
   const key = keys.record('crashes', encodeURIComponent(crash.instance));
   const [stored] = (await client.range(toSingleKeyRange(key), options)).kvs;
   const last = stored && parseCrash(decodeText(stored.value));
-  const [isRepeat, atMs] = [isSameChange(last?.change, crash.change), Date.now()];
-  if (isRepeat && last?.isRepeat && Math.abs(atMs - last.atMs) < REFRESH_MS) return;
+  const [isSame, atMs] = [isSameChange(last?.change, crash.change), Date.now()];
+  const isRepeat = isSame || last?.isRepeat === true;
+  if (isSame && last?.isRepeat && Math.abs(atMs - last.atMs) < REFRESH_MS) return;
   const ttlSeconds = Math.ceil(Math.min(RETENTION_MIN_MS + 2 * ranMs, RETENTION_MAX_MS) / 1_000);
   const lease = await client.keepLease(ttlSeconds, options);
   lease.close();

@@ -70,7 +70,9 @@ export class RolloutWait {
     return isEndOfRollout(this.#judge(rows));
   }
 
-  observe(rows: readonly Row[], nowMs: number): WaitProgress {
+  /** `crashedEarlier` names the instances that kept crashing before the change, and may be between two restarts. */
+  observe(observed: readonly Row[], nowMs: number, crashedEarlier: readonly string[] = []): WaitProgress {
+    const rows = this.#expectReturn(observed, crashedEarlier);
     const names = new Set(rows.map(({ name }) => name));
     const vanished = [...this.unfinished].flatMap((name) => (names.has(name) ? [] : createRow(name, 'expired')));
     const awaited = rows.filter((row) => this.#isAwaited(row));
@@ -99,6 +101,13 @@ export class RolloutWait {
     return isFinal
       ? { verdict, awaited, lost }
       : { verdict: { kind: 'pending' }, awaited: [...awaited, ...returning], lost };
+  }
+
+  #expectReturn(rows: readonly Row[], names: readonly string[]): Row[] {
+    const absent = new Set(names);
+    for (const row of rows) if (hasReport(row) || row.cause === 'held') absent.delete(row.name);
+    for (const name of absent) this.unfinished.add(name);
+    return [...rows.filter(({ name }) => !absent.has(name)), ...[...absent].map((name) => createRow(name, 'missing'))];
   }
 
   /** An unreachable instance may be a canary, but its labels are unknown, so a canary only names it. */

@@ -5,6 +5,7 @@ import { listEntries, type Store, type StoreEntry } from '../store.ts';
 import { matchesStamps, type RolloutChange, type Stamps } from './change.ts';
 import { formatResumeKey, parseResumption } from './controls.ts';
 import { type GroupProgress, summarizeRollouts, withoutResumedHalts } from './progress.ts';
+import type { Crash } from './records.ts';
 
 export interface RangeSource {
   /** The current stamps. Omits the ranges that cannot be read. */
@@ -38,8 +39,9 @@ export async function withoutEndedHalts(source: HaltSource, group: GroupProgress
   const stamps = await source.readStamps([
     ...new Set(group.crashes.flatMap(({ change }) => Object.keys(change.stamps))),
   ]);
-  const crashes = group.crashes.filter(({ change }) => matchesStamps(change.stamps, stamps));
-  return { ...group, halts, crashes };
+  const isCurrent = ({ change }: Crash): boolean => matchesStamps(change.stamps, stamps);
+  const crashedEarlier = group.crashes.flatMap((crash) => (isCurrent(crash) ? [] : crash.instance));
+  return { ...group, halts, crashes: group.crashes.filter(isCurrent), crashedEarlier };
 }
 
 /** Rewriting the same values does not count, unless the history needed to compare them is gone. */

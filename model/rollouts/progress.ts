@@ -42,6 +42,8 @@ export interface GroupProgress extends GroupName {
   readonly blocked: readonly RolloutChange[];
   /** The instances that keep crashing outside a rollout. */
   readonly crashes: readonly Crash[];
+  /** The instances that kept crashing before the last write. Set by `withoutEndedHalts`. */
+  readonly crashedEarlier?: readonly string[];
 }
 
 interface GroupAccumulator extends GroupName {

@@ -91,7 +91,7 @@ export interface Halt extends Turn {
 }
 
 export interface Crash extends Omit<Halt, 'previous' | 'pause' | 'isFinding'> {
-  /** Whether the instance had already crashed with this change. */
+  /** Whether the instance had already crashed with this change, or kept crashing before it. */
   readonly isRepeat: boolean;
   /** Unix time, by the instance's clock. */
   readonly atMs: number;

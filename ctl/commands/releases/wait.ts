@@ -103,7 +103,8 @@ async function poll(
     if (why !== undefined) return { ...last, verdict: { kind: 'superseded', why } };
     const readership = { ...reports, prefixes: [prefix], expected: wait.unfinished };
     const unreported = wait.needsUnreported(rows) ? await readUnreported(context, readership) : undefined;
-    const observed = wait.observe([...rows, ...(unreported?.rows ?? [])], performance.now());
+    const crashedEarlier = reports.groups.flatMap((group) => group.crashedEarlier ?? []);
+    const observed = wait.observe([...rows, ...(unreported?.rows ?? [])], performance.now(), crashedEarlier);
     warnHeld(context, observed.awaited);
     return { ...observed, state, release, denied: unreported?.denied ?? [] };
   };

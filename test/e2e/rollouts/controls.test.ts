@@ -99,6 +99,16 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
       await fleet.ctlOk(`config ${command}`);
       expect([(await fleet.ctl('failing')).code, await readMetric(fleet, 'crashing')], command).toEqual([0, 0]);
     }
+    // The instance is between two restarts, and one more crash shows that the change has not cured it.
+    await fleet.publishOk('30');
+    await waitUntil(async () => {
+      await run(3);
+      const stored = await fleet.ctlOk(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
+      expect(stored.split('\n').find((line) => line.includes('"isRepeat"'))).toContain(`"${PREFIX}":5}`);
+    });
+    expect(await readMetric(fleet, 'crashing')).toBe(1);
+    const { stdout } = await fleet.ctl(`config rollback ${PREFIX} --wait --timeout 1s -w json`);
+    expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'timeout', pending: ['web-1'] });
   });
 
   it.for(['roster exec', 'exec_cmd'] as const)(

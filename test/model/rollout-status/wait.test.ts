@@ -95,3 +95,21 @@ it.each([
   expect(settle(wait, rows, 100)).toEqual(['complete', 30]);
   expect(wait.observe(rows, 130_000)).toMatchObject({ awaited: rows.slice(0, 1), lost: rows.slice(1) });
 });
+
+it.each([[[]], [[createRow('b', 'expired')]]])(
+  'waits 30 s for an instance that was crashing (case %#)',
+  (unreported) => {
+    const [wait, rows] = [createWait(), [report('a', 'confirmed'), ...unreported]];
+    const observe = (seconds: number) => wait.observe(rows, seconds * 1_000, ['a', 'b']);
+    expect([0, 29].map((seconds) => observe(seconds).verdict.kind)).toEqual(['pending', 'pending']);
+    expect(observe(30)).toMatchObject({
+      verdict: { kind: 'complete' },
+      awaited: [{ name: 'a' }],
+      lost: [{ name: 'b' }],
+    });
+    expect(wait.observe([rows[0]!, report('b', 'confirmed')], 31_000, ['b'])).toMatchObject({
+      verdict: { kind: 'complete' },
+      lost: [],
+    });
+  },
+);
