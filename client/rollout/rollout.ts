@@ -218,6 +218,11 @@ export class Rollout<T> {
     void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));
   }
 
+  /** Records that the application's own deadline to become healthy has passed. */
+  noteExpired(): void {
+    this.#dispatch({ kind: 'expired' });
+  }
+
   /** Records that the application exited on its own. Resolves with true if it should be started with {@link target}. */
   async noteExit(exit: Pick<ApplicationExit, 'reason' | 'isClean' | 'isInconclusive'>): Promise<boolean> {
     const exitedId = this.state.target.id;

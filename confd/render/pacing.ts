@@ -355,6 +355,7 @@ export class Pacing {
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
       if (!ok && !this.isDeferring) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };
       this.#rollout.noteHealth(ok, this.#probePassedMs);
+      if (!ok) this.#rollout.noteExpired();
     }
   }
 }

@@ -161,6 +161,8 @@ export type InstanceEvent<V> =
   /** A finding about another instance has halted the rollout of `target`. */
   | { readonly kind: 'recalled' }
   | { readonly kind: 'tick' }
+  /** The application is not expected to recover by itself, so an unhealthy cure need not wait for its deadline. */
+  | { readonly kind: 'expired' }
   | { readonly kind: 'halt-recorded' }
   /** The halt was resumed, or a newer change has replaced it. */
   | { readonly kind: 'halt-lifted' }
@@ -261,6 +263,8 @@ export function transition<V extends ValueSet>(
         : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event, policy, nowMs));
     case 'tick':
       return tick(state, policy, nowMs);
+    case 'expired':
+      return phase.kind === 'curing' && health.kind === 'unhealthy' ? missDeadline(state, policy) : state;
     case 'halt-recorded':
       return {
         ...state,
@@ -501,13 +505,19 @@ function tick<V extends ValueSet>(
 ): InstanceRolloutState<V> {
   const { phase, health, wanted, target } = state;
   if (nowMs < (findNextTickMs(state, policy) ?? Number.POSITIVE_INFINITY)) return state;
-  if (health.kind === 'healthy') {
-    const hasPassed =
-      state.hasPassed || ((phase.kind === 'restarting' || phase.kind === 'curing') && wanted.id === target.id);
-    const next: Phase<V> =
-      phase.kind === 'restarting' || phase.kind === 'probation' ? { ...phase, kind: 'probation' } : { kind: 'running' };
-    return { ...state, phase: next, health: { ...health, isStable: true }, trouble: undefined, hasPassed };
-  }
+  if (health.kind !== 'healthy') return missDeadline(state, policy);
+  const hasPassed =
+    state.hasPassed || ((phase.kind === 'restarting' || phase.kind === 'curing') && wanted.id === target.id);
+  const next: Phase<V> =
+    phase.kind === 'restarting' || phase.kind === 'probation' ? { ...phase, kind: 'probation' } : { kind: 'running' };
+  return { ...state, phase: next, health: { ...health, isStable: true }, trouble: undefined, hasPassed };
+}
+
+function missDeadline<V extends ValueSet>(
+  state: InstanceRolloutState<V>,
+  policy: RolloutPolicy,
+): InstanceRolloutState<V> {
+  const { phase, wanted, target } = state;
   if (phase.kind === 'restarting')
     return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);
   if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id && guardsAvailability(policy))

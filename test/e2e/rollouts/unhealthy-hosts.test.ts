@@ -84,3 +84,23 @@ it('a host stays on previous files that work after its last cure fails', CONCURR
   await waitForReturn(2);
   await fleet.waitForStatus('web-1 is restarting: it failed its reload or probe_cmd and returned');
 });
+
+it('a host retries a change if its previous files stop passing the probe', CONCURRENT_TEST_OPTIONS, async (context) => {
+  const fleet = await Fleet.start(context);
+  await fleet.publishOk('10');
+  // During the outage, the previous files pass one probe after each attempt with the new ones.
+  fleet.write(
+    'probe.sh',
+    `cd ${fleet.directory}; [ "$(cat web-1/pool)" = 10 ] || { touch tried; exit 1; }; [ ! -e down ] || rm tried`,
+  );
+  const probe = `probe_cmd = "sh ${fleet.directory}/probe.sh"\nprobe_cmd_timeout = "5s"`;
+  await fleet.add('exec_cmd', 1, { fields: `max_parallel = 1\nmin_healthy = "1h"\n${probe}` });
+  await fleet.instances[0]!.process.waitForLog('reloaded');
+  fleet.write('down', '');
+  await waitUntil(async () =>
+    expect(await fleet.ctlOk(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`)).toContain('"unhealthy"'),
+  );
+  await fleet.publishOk('20');
+  await waitUntil(() => expect(fleet.events.join()).toMatch(/web-1 20.*web-1 10.*web-1 20/));
+  expect(await fleet.status()).not.toContain('halted');
+});
