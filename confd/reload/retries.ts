@@ -107,7 +107,9 @@ export function isUnscheduled(
   atMs: number,
 ): boolean {
   const entries = candidates.map(indexRetries(table));
-  const isEarly = (entry: RetryEntry): boolean => !isNextInRetry(entry) || findRetryMs(entry.retry, timing) > atMs;
+  // Even if several retries are due, only one at a time is scheduled.
+  const isEarly = (entry: RetryEntry): boolean =>
+    entry.retry !== entries[0]!.retry || !isNextInRetry(entry) || findRetryMs(entry.retry, timing) > atMs;
   return entries.every((entry): entry is RetryEntry => entry?.isChanged === true) && entries.some(isEarly);
 }
 

@@ -202,6 +202,27 @@ describe('bisection', () => {
     expect([...group.loaded.values()]).toEqual(Array(12).fill('good 59'));
   });
 
+  it('loads the valid files although each file has a key of its own that changes during every reload', () => {
+    const file = fc.record({ resource: fc.nat(2), isBad: fc.boolean() });
+    fc.assert(
+      fc.property(fc.array(file, { minLength: 2, maxLength: 5 }), fc.integer({ min: 1, max: 5 }), (files, seconds) => {
+        const group = new Group();
+        group.reloadMs = 500;
+        for (let version = 0; version < 60; version++) {
+          // Keeps the machine from acting between the changes, as a slow reload would.
+          group.state = { ...group.state, isClosed: true };
+          for (const [index, { resource, isBad }] of files.entries())
+            group.offer({ [`${resource}/${index}`]: `${isBad ? 'bad' : 'good'} ${version}:/key/${index}` });
+          group.state = { ...group.state, isClosed: false };
+          group.run({ kind: 'tick' });
+          group.wait(seconds * 1_000);
+        }
+        const versions = [...group.loaded.values()].map((id) => Number(/\d+/.exec(id)![0]));
+        expect(versions.filter((version) => version >= 30)).toHaveLength(files.filter(({ isBad }) => !isBad).length);
+      }),
+    );
+  });
+
   /** Changes every file each 5 s, and returns how many changes it takes until `isDone`. */
   function changeUntil(group: Group, isBad: (index: number) => boolean, isDone: () => boolean): number {
     for (let count = 0; count < 100; count++) {
