@@ -22,6 +22,8 @@ const BACKOFF_REQUESTS_MAX = 12;
 const BAD_CHANGES_MAX = 4;
 /** A file that stays in place is retried every 30 s with up to two reloads, and a child that it crashes is restarted. */
 const BLOCKED_RETRY_MS_MIN = 7_500;
+/** A rollout alternates every 30 s, which resets the child's backoff: two starts with the new files, and six with the previous ones. */
+const ALTERNATING_RETRY_MS_MIN = 3_750;
 
 const isGood = (text: string | undefined): boolean => text === undefined || text.startsWith('good');
 
@@ -88,7 +90,9 @@ export class Checker {
     const service = this.#service;
     const count = service.requestsMs.filter((atMs) => atMs >= sinceMs).length;
     const badFiles = this.#countBadFiles();
-    const blockedRequests = this.#blockedMs >= sinceMs ? (nowMs() - sinceMs) / BLOCKED_RETRY_MS_MIN : 0;
+    const mayAlternate = isChild(service.spec) && service.resources.some(({ takesTurns }) => takesTurns);
+    const retryMs = mayAlternate ? ALTERNATING_RETRY_MS_MIN : BLOCKED_RETRY_MS_MIN;
+    const blockedRequests = this.#blockedMs >= sinceMs ? (nowMs() - sinceMs) / retryMs : 0;
     const limit = BACKOFF_REQUESTS_MAX * Math.max(0, 2 * badFiles - 1) + blockedRequests;
     check(count <= limit, 'retries', () => `${service.spec.name} was reloaded ${count} times; the limit is ${limit}`);
   }
