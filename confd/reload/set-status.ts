@@ -56,6 +56,11 @@ function findStatus(
     }
     if (outage === undefined) return { kind: 'bisecting', failure: batch.failure, retryMs };
   }
+  const changed = outage === undefined ? usable && findRetry(usable) : undefined;
+  if (changed !== undefined && !changed.batch.hasFailed) {
+    const retryMs = Math.max(findRetryMs(changed.retry, policy), pauseEndMs);
+    return { kind: 'bisecting', failure: changed.batch.failure, retryMs };
+  }
   const hasFailed = usable === undefined ? disk !== 'loaded' || retry !== undefined : hasTried(outage, [usable]);
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };
   return { kind: 'failed', failure: outage.failure, outcome: '', retryMs: outage.retryMs, isRetrying };

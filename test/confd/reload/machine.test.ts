@@ -203,7 +203,7 @@ describe('bisection', () => {
   });
 
   it('loads the valid files although each file has a key of its own that changes during every reload', () => {
-    const file = fc.record({ resource: fc.nat(2), isBad: fc.boolean() });
+    const file = fc.record({ resource: fc.nat(2), isBad: fc.boolean(), isEdit: fc.boolean() });
     fc.assert(
       fc.property(fc.array(file, { minLength: 2, maxLength: 5 }), fc.integer({ min: 1, max: 5 }), (files, seconds) => {
         const group = new Group();
@@ -211,8 +211,10 @@ describe('bisection', () => {
         for (let version = 0; version < 60; version++) {
           // Keeps the machine from acting between the changes, as a slow reload would.
           group.state = { ...group.state, isClosed: true };
-          for (const [index, { resource, isBad }] of files.entries())
-            group.offer({ [`${resource}/${index}`]: `${isBad ? 'bad' : 'good'} ${version}:/key/${index}` });
+          for (const [index, { resource, isBad, isEdit }] of files.entries()) {
+            const content = `${isBad ? 'bad' : 'good'} ${version}:/key/${index}`;
+            group.offer({ [`${resource}/${index}`]: content }, isEdit ? `edit ${index}` : undefined, 'old 0');
+          }
           group.state = { ...group.state, isClosed: false };
           group.run({ kind: 'tick' });
           group.wait(seconds * 1_000);
@@ -288,6 +290,16 @@ describe('bisection', () => {
     expect(listStatuses(group.state, POLICY).get('b/x')).toMatchObject({ kind: 'bisecting', retryMs: 16_000 });
     group.offer({ 'a/x': 'corrected' });
     expect(group.loaded.get('a/x')).toBe('corrected');
+  });
+
+  it('keeps reporting the failure while changed suspects are tried', () => {
+    const group = new Group();
+    group.reloadMs = 2_000;
+    group.offer({ 'a/x': 'bad 1', 'b/x': 'good 1' });
+    group.state = { ...group.state, isClosed: true };
+    group.offer({ 'a/x': 'bad 2', 'b/x': 'good 2' });
+    const status = { kind: 'bisecting', failure: { message: 'rejected' } };
+    expect([...listStatuses(group.state, POLICY).values()]).toMatchObject([status, status]);
   });
 
   it('keeps files that failed in an earlier run apart, whether or not they have changed', () => {
