@@ -18,6 +18,8 @@ const REPORT_DELAY_MS = 45_000;
 const ABANDONED_TURN_MS = 40_000;
 /** Rolled back content is retried after 1, 2, 4, 8, 16 and 32 minutes, with two reloads each time. */
 const BACKOFF_REQUESTS_MAX = 12;
+/** While keys keep changing, a bisection step alternates with the changed suspects and with other changes. */
+const RELOADS_PER_STEP = 3;
 /** Bisection isolates this many bad changes without a pause. */
 const BAD_CHANGES_MAX = 4;
 /** A file that stays in place is retried every 30 s with up to two reloads, and a child that it crashes is restarted. */
@@ -97,13 +99,16 @@ export class Checker {
     check(count <= limit, 'retries', () => `${service.spec.name} was reloaded ${count} times; the limit is ${limit}`);
   }
 
-  /** A file with a bad template and a bad value fails with each, and counts twice. */
+  /** A bad value fails with both an edited template and its fallback, and then counts twice. */
   #countBadFiles(): number {
     return this.#service.resources.flatMap((resource) => {
       const { template, items } = this.#operator.desired.get(resource)!;
-      return [...items.values()]
-        .flatMap((versions) => [template, versions.at(-1)!])
-        .filter(({ text }) => !isGood(text));
+      return [...items].flatMap(([item, versions]) => {
+        const isBadValue = !isGood(versions.at(-1)!.text);
+        const loaded = this.#service.loaded?.get(listItemFiles(resource, item)[0]!);
+        const isEdited = loaded !== undefined && !loaded.startsWith(`${template.text} `);
+        return [isBadValue, !isGood(template.text) || (isBadValue && isEdited)].filter(Boolean);
+      });
     }).length;
   }
 
@@ -136,6 +141,9 @@ export class Checker {
     const service = this.#service;
     const { template, items } = this.#operator.desired.get(resource)!;
     const dueMs = nowMs() - PROGRESS_MS;
+    // Exception: an edit is retried only in its own bisection step, and every earlier reload waits for the minimum interval.
+    const intervalMs = Math.max(...service.resources.map(({ minReloadSeconds }) => minReloadSeconds * 1_000));
+    const editDueMs = dueMs - RELOADS_PER_STEP * service.resources.length * intervalMs;
     for (const [item, versions] of items) {
       // Exception: a host keeps its turn while changes keep coming.
       const recent = versions.slice(
@@ -159,7 +167,10 @@ export class Checker {
         if (changedMs < this.#crowdedMs + REACTION_MS) continue;
         const isLoaded =
           recent.some(({ text }) => text === loadedValue) &&
-          (loadedValue === undefined || !isGood(template.text) || loadedTemplate === template.text);
+          (loadedValue === undefined ||
+            !isGood(template.text) ||
+            loadedTemplate === template.text ||
+            template.sinceMs > editDueMs);
         check(
           isLoaded || Math.max(changedMs, this.#faultMs, this.#blockedMs) > dueMs,
           'progress',
