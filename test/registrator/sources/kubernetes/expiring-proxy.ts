@@ -25,7 +25,9 @@ export async function startExpiringProxy({ controlPlane, token }: KubernetesFixt
       url.searchParams.set('resourceVersion', '1');
     }
     get(url, options, (upstream) => {
-      pipeline(upstream, response.writeHead(upstream.statusCode!), () => {});
+      // pipeline() throws if the client has already disconnected.
+      if (response.destroyed) upstream.destroy();
+      else pipeline(upstream, response.writeHead(upstream.statusCode!), () => {});
     }).on('error', () => response.destroy());
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
