@@ -20,7 +20,7 @@ const ROWS: readonly Row[] = [
   ['outdated-fallback', 'progress', 'twoTemplateEdits', DRIVER, 'owner.withdrawOutdated()', '[]'],
   ['outage-skips-fallback', 'progress', 'editDuringOutage', MACHINE, 'due.find((each) => !hasTried(outage, [each])) ??', ''],
   ['keeps-stale-previous', 'progress', 'editDuringOutage,shared,no_rollback', TARGET_FILE, 'if (isStalePrevious)', 'if (false)'],
-  ['probes-during-reload', 'progress', 'twoKeyChanges,shared,max_parallel,exec_cmd', 'confd/render/pacing', '!ok && this.#host.hasReloadedSince(probedMs)', 'false'],
+  ['probes-during-reload', 'report', 'twoKeyChanges,shared,max_parallel,exec_cmd', 'confd/render/pacing', '!ok && this.#host.hasReloadedSince(probedMs)', 'false'],
   ['no-rollback', 'progress', 'goodKeys,badKeys,shared', MACHINE, 'isRestored(each)', 'false'],
   ['no-bisection', 'progress', 'badKeys,shared', RETRIES, '[...remaining, ...halves]', '[...remaining, { candidates, failure, hasFailed: true }]'],
   ['no-bisection-pause', 'pause', 'badKeys,shared', MACHINE, '&& nowMs >= state.pauseEndMs', ''],
