@@ -14,6 +14,9 @@ import type { KeyTree, TreeChange } from './key-tree.ts';
 /** Called synchronously after the tree changes, with all keys that changed together. */
 export type ChangeListener = (changes: readonly TreeChange[], revision: number) => void;
 
+/** Called with the keys that were written without changing the tree. Undefined follows a relist, and means any key. */
+export type RewriteListener = (keys: readonly string[] | undefined) => void;
+
 /** One key, or all keys under a path. */
 export interface KeyRequest {
   readonly path: string;
@@ -45,6 +48,8 @@ export interface KeySource {
   /** Undefined unless the source ignores the deletion of a released prefix. */
   readonly deletedPrefixes?: DeletedPrefixes | undefined;
   onChange(listener: ChangeListener): void;
+  /** Implemented by backends that support rollouts, which identify a change by its revisions. */
+  onRewrite?(listener: RewriteListener): void;
   /** Sets the scopes to load, and the keys to load without their descendants. All other keys may be dropped. */
   setScopes(scopes: Iterable<string>, singleKeys?: readonly string[]): void;
   /** Returns the backend's reason if it refuses the read. Implemented by backends with permissions. */

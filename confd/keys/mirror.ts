@@ -30,7 +30,7 @@ import { describeDeletion } from '../../model/releases/deletion.ts';
 import type { Values } from '../../model/releases/values.ts';
 import { DeletedPrefixes } from './deleted-prefixes.ts';
 import { HeldKeys } from './held-keys.ts';
-import type { ChangeListener, KeyRequest, KeySource, KeySourceOptions } from './key-source.ts';
+import type { ChangeListener, KeyRequest, KeySource, KeySourceOptions, RewriteListener } from './key-source.ts';
 import { isCleanKey, KeyTree, type TreeChange } from './key-tree.ts';
 import { findDirectoryScopes, probeRange } from './narrow-scopes.ts';
 import { RetainedKeys } from './retained-keys.ts';
@@ -109,6 +109,7 @@ export class Mirror implements KeySource {
   readonly #infersScopes: boolean;
   readonly #keyWarningThreshold: number;
   readonly #listeners = new Set<ChangeListener>();
+  readonly #rewriteListeners = new Set<RewriteListener>();
   readonly #activity = new Notifier();
   readonly #stopped = new AbortController();
   readonly #backgroundTasks = new Set<Promise<void>>();
@@ -187,6 +188,10 @@ export class Mirror implements KeySource {
   /** `listener` is called synchronously with all the changes from each revision that modifies the tree. */
   onChange(listener: ChangeListener): void {
     this.#listeners.add(listener);
+  }
+
+  onRewrite(listener: RewriteListener): void {
+    this.#rewriteListeners.add(listener);
   }
 
   /** Sets the scopes to load. Unchanged ranges stay loaded; keys outside all scopes are dropped. */
@@ -436,7 +441,12 @@ export class Mirror implements KeySource {
     const deletions = this.#deleteOrDefer(range, deletedKeys);
     range.lastWrite = revision;
     this.#advance(range, revision);
-    this.#publish([...changes, ...deletions, ...this.#heldKeys.settle()], revision);
+    const published = [...changes, ...deletions, ...this.#heldKeys.settle()];
+    this.#publish(published, revision);
+    const changed = new Set(published.map(({ key }) => key));
+    const written = events.flatMap(({ kv }) => (kv === undefined ? [] : byteStringToUtf8(kv.key)));
+    const rewritten = written.filter((key) => !changed.has(key) && !isReportKey(key));
+    if (rewritten.length > 0) this.#publishRewrites(rewritten);
   }
 
   #set(range: MirrorRange, key: string, { value, lease }: KeyValue): TreeChange | undefined {
@@ -494,6 +504,10 @@ export class Mirror implements KeySource {
 
   #publish(changes: readonly TreeChange[], revision: number): void {
     if (changes.length > 0) for (const listener of this.#listeners) listener(changes, revision);
+  }
+
+  #publishRewrites(keys: readonly string[] | undefined): void {
+    for (const listener of this.#rewriteListeners) listener(keys);
   }
 
   /**
@@ -595,6 +609,7 @@ export class Mirror implements KeySource {
     range.frontier = revision;
     // A list does not show deletions, so the last write may have been at any revision up to this one.
     range.lastWrite = revision;
+    if (this.watching && isLoaded(range)) this.#publishRewrites(undefined);
     return changes;
   }
 

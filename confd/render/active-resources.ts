@@ -155,8 +155,10 @@ export class ActiveResources {
     for (const group of this.#groups.values()) group.runNow();
   }
 
-  scheduleRollouts(): void {
-    for (const { set, group } of this.#rolloutSets.values()) group.schedule(set);
+  /** Renders the resources with a rollout that depends on any of `keys`, or all that have one. */
+  scheduleRollouts(keys?: readonly string[]): void {
+    for (const { set, group } of this.#rolloutSets.values())
+      if (keys?.some((key) => set.pacing!.covers(key)) ?? true) group.schedule(set);
   }
 
   handleKeyChanges(changes: readonly TreeChange[], revision?: number): void {

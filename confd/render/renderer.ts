@@ -250,6 +250,8 @@ export class Renderer {
       this.#resources.handleKeyChanges(changes, revision);
       if (changes.filter(({ key }) => this.#appliedServices?.recordKeyChange(key)).length > 0) this.#reporter.publish();
     });
+    // A host takes no turn with outdated revisions, even if its values are current.
+    mirror.onRewrite?.((keys) => this.#resources.scheduleRollouts(keys));
     this.#mirror = mirror;
     this.#openCatalog(this.#options.services ?? (typeof origin === 'function' ? undefined : { client: origin }));
     this.#discovery = new KeyDiscovery(mirror, this.#catalog, () => this.#updateScopes(mirror));

@@ -4,7 +4,7 @@
  */
 import type { HoldStatus } from '../../../client/catalog/report.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
-import type { ChangeListener, KeyRequest, KeySource } from '../key-source.ts';
+import type { ChangeListener, KeyRequest, KeySource, RewriteListener } from '../key-source.ts';
 import { KeyTree, type TreeChange } from '../key-tree.ts';
 
 export class MergedKeySource implements KeySource {
@@ -12,6 +12,7 @@ export class MergedKeySource implements KeySource {
   readonly watching: boolean;
   readonly #sources: readonly KeySource[];
   readonly #listeners = new Set<ChangeListener>();
+  readonly #rewriteListeners = new Set<RewriteListener>();
 
   /** Requires at least one source. Either all sources watch or none does. */
   constructor(sources: readonly KeySource[]) {
@@ -47,6 +48,11 @@ export class MergedKeySource implements KeySource {
 
   onChange(listener: ChangeListener): void {
     this.#listeners.add(listener);
+  }
+
+  onRewrite(listener: RewriteListener): void {
+    this.#rewriteListeners.add(listener);
+    for (const source of this.#sources) source.onRewrite?.(listener);
   }
 
   setScopes(scopes: Iterable<string>, singleKeys?: readonly string[]): void {
@@ -107,11 +113,14 @@ export class MergedKeySource implements KeySource {
 
   #merge(changes: readonly TreeChange[]): void {
     const merged: TreeChange[] = [];
+    const shadowed: string[] = [];
     for (const { key } of changes) {
       const node = this.#sources.findLast((source) => source.tree.node(key)?.value !== undefined)?.tree.node(key);
       const change = node?.value === undefined ? this.tree.delete(key) : this.tree.set(key, node.value, node.isHeld);
-      if (change !== undefined) merged.push(change);
+      if (change === undefined) shadowed.push(key);
+      else merged.push(change);
     }
+    if (shadowed.length > 0) for (const listener of this.#rewriteListeners) listener(shadowed);
     if (merged.length === 0) return;
     const revision = this.revisionOf([]) ?? 0;
     for (const listener of this.#listeners) listener(merged, revision);

@@ -1,10 +1,14 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { DEFAULT_PAGE_SIZE } from '../../../client/kv/pages.ts';
+import { EnvironmentBackend } from '../../../confd/keys/backends/environment.ts';
+import { BackendKeySource } from '../../../confd/keys/backends/listed-keys.ts';
+import { MergedKeySource } from '../../../confd/keys/backends/merged-keys.ts';
 import type { TreeChange } from '../../../confd/keys/key-tree.ts';
 import { Mirror } from '../../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
+import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { createStallingClient, type StallingClient } from '../stalling-client.ts';
 
@@ -14,6 +18,7 @@ describe('Mirror with a real store', () => {
   let network: StallingClient;
   let mirror: Mirror;
   const seen: TreeChange[] = [];
+  let rewrites: (readonly string[] | undefined)[];
   const neverAborted = new AbortController().signal;
 
   beforeAll(async () => {
@@ -35,6 +40,8 @@ describe('Mirror with a real store', () => {
     mirror = new Mirror(network, silentLogger, { watch });
     seen.length = 0;
     mirror.onChange((changes) => seen.push(...changes));
+    rewrites = [];
+    mirror.onRewrite((keys) => rewrites.push(keys));
     mirror.setScopes(scopes);
     return mirror;
   }
@@ -53,6 +60,28 @@ describe('Mirror with a real store', () => {
     await client.put('/a', 'self');
     await expect.poll(readContent).toEqual({ '/a': 'self', '/a/2': 'y' });
     expect(seen.map((change) => change.key)).toEqual(['/a/2', '/a/1', '/a']);
+  });
+
+  it('reports the writes that change only revisions, except for status reports', async () => {
+    await client.put('/a/1', 'x');
+    startMirror(['']);
+    await awaitSnapshot(['']);
+    for (const key of ['/a/1', '/a//unclean', `${PUBLISHED_PREFIX}host/a.toml`, '/a/2']) await client.put(key, 'x');
+    await expect.poll(readContent).toEqual({ '/a/1': 'x', '/a/2': 'x' });
+    expect(rewrites.flat()).toEqual(['/a/1', '/a//unclean']);
+  });
+
+  it('reports a change that another source shadows as a rewrite', async () => {
+    await client.put('/a/1', 'x');
+    const environment = new BackendKeySource(new EnvironmentBackend({ A_1: 'y' }), silentLogger, { watch: true });
+    const merged = new MergedKeySource([startMirror([]), environment]);
+    merged.setScopes(['/a']);
+    await merged.snapshot(['/a'], neverAborted, () => {});
+    const reported: unknown[] = [];
+    merged.onRewrite((keys) => reported.push(keys));
+    for (const value of ['x', 'z']) await client.put('/a/1', value);
+    await expect.poll(() => reported).toEqual([['/a/1'], ['/a/1']]);
+    await environment.close();
   });
 
   it('lists many scopes at one revision and retains unchanged scopes', async () => {
@@ -158,6 +187,7 @@ describe('Mirror with a real store', () => {
     reconnect();
     await expect.poll(readContent).toEqual({ '/c/stays': '1', '/c/changes': '2', '/c/new': '1' });
     expect(seen.map((change) => change.key).sort()).toEqual(['/c/changes', '/c/goes', '/c/new']);
+    expect(rewrites).toEqual([undefined]);
     await client.put('/c/last', '1');
     await expect.poll(() => mirror.tree.node('/c/last')?.value).toBe('1');
     expect(watches).toBe(2);

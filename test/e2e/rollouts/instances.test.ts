@@ -1,4 +1,6 @@
 /** Tests how real instances take turns when they are signaled, restarted or added. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
 import { byTier } from '../../support/tier.ts';
@@ -206,6 +208,24 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
       expect(fleet.read('web-1/pool')).toBe('10');
     },
   );
+
+  it('takes its turn although the key is rewritten with the same value while it waits', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    for (const name of ['web-1', 'web-2']) {
+      const probe = `cd ${fleet.directory}; test ! -e hold-$(cat ${name}/pool)`;
+      const fields = `max_parallel = 1\nmin_healthy = "200ms"\nprobe_cmd = "${probe}"\nprobe_cmd_timeout = "1h"`;
+      await fleet.add('exec_cmd', 1, { fields, flags: ['--interval', '3600'] });
+    }
+    await fleet.waitUntilSettled();
+    fleet.write('hold-20', '');
+    await fleet.publishOk('20');
+    await waitUntil(async () => expect((await fleet.fetchServedValues()).sort()).toEqual(['10', '20']));
+    await fleet.ctlOk(`put ${PREFIX}pool 20`);
+    rmSync(join(fleet.directory, 'hold-20'));
+    await fleet.waitUntilServing('20');
+    await fleet.waitUntilSettled();
+  });
 
   it('is selected as a canary by --label, and does not report a release that keeps crashing', async (context) => {
     const fleet = await Fleet.start(context);
