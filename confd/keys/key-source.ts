@@ -50,6 +50,8 @@ export interface KeySource {
   onChange(listener: ChangeListener): void;
   /** Implemented by backends that support rollouts, which identify a change by its revisions. */
   onRewrite?(listener: RewriteListener): void;
+  /** Returns what {@link tree} would hold if the store had `stored`. Implemented by sources that include the store. */
+  withStoredKeys?(stored: KeyTree): KeyTree;
   /** Sets the scopes to load, and the keys to load without their descendants. All other keys may be dropped. */
   setScopes(scopes: Iterable<string>, singleKeys?: readonly string[]): void;
   /** Returns the backend's reason if it refuses the read. Implemented by backends with permissions. */

@@ -194,6 +194,10 @@ export class Mirror implements KeySource {
     this.#rewriteListeners.add(listener);
   }
 
+  withStoredKeys(stored: KeyTree): KeyTree {
+    return stored;
+  }
+
   /** Sets the scopes to load. Unchanged ranges stay loaded; keys outside all scopes are dropped. */
   setScopes(scopes: Iterable<string>, singleKeys: readonly string[] = []): void {
     const previous = new Map(this.#ranges.map((range) => [formatRangeId(range), range]));

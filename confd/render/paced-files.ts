@@ -2,6 +2,7 @@
 import type { BaselineValues } from '../../client/rollout/baseline.ts';
 import { byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
+import type { KeySource } from '../keys/key-source.ts';
 import { isCleanKey, KeyTree } from '../keys/key-tree.ts';
 import { inspectTarget, resolveTarget } from '../targets/target.ts';
 import { type Files, hashContent, identifyFiles, type Output } from './output.ts';
@@ -48,13 +49,14 @@ export async function renderBaseline(
   units: readonly RenderUnit[],
   newest: Files,
   baseline: BaselineValues,
-  settings: UnitSettings,
+  settings: UnitSettings & { readonly mirror: KeySource },
 ): Promise<Files | undefined> {
-  const tree = new KeyTree();
+  const stored = new KeyTree();
   for (const [bytes, value] of baseline.values) {
     const key = byteStringToUtf8(bytes);
-    if (isCleanKey(key)) tree.set(key, decodeValue(fromByteString(value)));
+    if (isCleanKey(key)) stored.set(key, decodeValue(fromByteString(value)));
   }
+  const tree = settings.mirror.withStoredKeys?.(stored) ?? stored;
   const files: Output[] = [];
   for (const [index, { resource }] of units.entries()) {
     const output = newest[index]!;

@@ -55,6 +55,15 @@ export class MergedKeySource implements KeySource {
     for (const source of this.#sources) source.onRewrite?.(listener);
   }
 
+  withStoredKeys(stored: KeyTree): KeyTree {
+    const merged = new KeyTree();
+    for (const source of this.#sources) {
+      const tree = source.withStoredKeys?.(stored) ?? source.tree;
+      for (const key of tree.keysUnder('')) merged.set(key, tree.node(key)!.value!);
+    }
+    return merged;
+  }
+
   setScopes(scopes: Iterable<string>, singleKeys?: readonly string[]): void {
     const all = [...scopes];
     for (const source of this.#sources) source.setScopes(all, singleKeys);

@@ -37,6 +37,8 @@ export interface InstanceOptions {
   readonly flags?: readonly string[];
   /** Replaces `max_parallel` and `min_healthy` in the resource. */
   readonly fields?: string;
+  /** Replaces the template, which otherwise renders `pool`. */
+  readonly template?: string;
   /** Path to the compiled `roster` of another version, which is started without rollout flags. */
   readonly main?: string;
   /** Set if `main` is 0.4.0 or later, to start it with the rollout flags after all. */
@@ -221,7 +223,7 @@ export class Fleet {
       ${program.join(' ')} > /dev/null 2>&1 &
       echo $! > pid`,
     );
-    this.write(`${name}/templates/pool.tmpl`, `{{getv "${PREFIX}pool"}}`);
+    this.write(`${name}/templates/pool.tmpl`, options.template ?? `{{getv "${PREFIX}pool"}}`);
     this.write(
       `${name}/conf.d/web.toml`,
       `[template]

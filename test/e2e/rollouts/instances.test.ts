@@ -227,6 +227,26 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
     await fleet.waitUntilSettled();
   });
 
+  it('merges its other backends into the previous values if it starts during a halt', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.ctlOk(`config publish ${PREFIX} pool=10 zone=store -m Test`);
+    fleet.write('local.yaml', 'config: {web: {zone: file, rack: file}}');
+    const flags = ['--backend', 'etcdv3,file', '--file', join(fleet.directory, 'local.yaml')];
+    const template = ['pool', 'zone', 'rack'].map((key) => `{{getv "${PREFIX}${key}" "none"}}`).join('-');
+    const options = {
+      fields: 'max_parallel = 1\nmin_healthy = "200ms"\ncheck_cmd = "! grep 20 {{src}}"',
+      flags,
+      template,
+    };
+    await fleet.add('exec_cmd', 1, options);
+    await fleet.waitUntilSettled();
+    await fleet.publishOk('20');
+    await fleet.waitForStatus('halted');
+    await fleet.add('exec_cmd', 1, options);
+    await waitUntil(() => expect(fleet.read('web-2/pool')).toBeDefined());
+    expect(fleet.read('web-2/pool')).toBe('10-file-file');
+  });
+
   it('is selected as a canary by --label, and does not report a release that keeps crashing', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publishOk('10');
