@@ -17,7 +17,7 @@ export interface CoordinatedInstance {
   confirmHealth(): boolean;
   /** Reads the group without the instance's own records. */
   readGroup(options: CallOptions): Promise<GroupSnapshot>;
-  dispatch(event: Exclude<InstanceEvent<ValueSet>, { kind: 'offer' | 'fallback' }>): void;
+  dispatch(event: Exclude<InstanceEvent<ValueSet>, { values: ValueSet }>): void;
   /** Requests another pass. */
   wake(): void;
 }

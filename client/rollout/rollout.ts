@@ -223,6 +223,11 @@ export class Rollout<T> {
     this.#dispatch({ kind: 'expired' });
   }
 
+  /** Records that {@link target} has failed outside a turn, and that the application has recovered with `offer`. */
+  noteRestored(offer: Offer<T>, reason: string): void {
+    this.#dispatch({ kind: 'restored', values: toValues(offer), reason });
+  }
+
   /** Records that the application exited on its own. Resolves with true if it should be started with {@link target}. */
   async noteExit(exit: Pick<ApplicationExit, 'reason' | 'isClean' | 'isInconclusive'>): Promise<boolean> {
     const exitedId = this.state.target.id;

@@ -69,6 +69,8 @@ export class Pacing {
   readonly #rollout: Rollout<Content>;
   readonly #closed = new AbortController();
   #latestOffer: Offer<Content> | undefined;
+  /** The files that were on disk at startup. A rollback restores them until the service has loaded a target. */
+  #initialFiles: Offer<Content> | undefined;
   #isStarted = false;
   #isFrozen = false;
   /** ID of the admitted target. Cleared once it has been loaded or has failed. */
@@ -256,9 +258,8 @@ export class Pacing {
       // The child can exit before its files are committed, and its next start may be a long backoff away.
       else if (!hasFailed && crash !== undefined) this.recordFailure('exited', crash);
     }
-    // The previous files work after all, so the next attempt needs a turn.
-    if (this.#isFinalCure && this.isVerifying && !this.isJudging && status?.kind === 'failed' && status.isRolledBack)
-      this.recordFailure(STAGE_REASONS.reload!, status.failure);
+    if (status === undefined) this.#initialFiles = undefined;
+    else if (status.kind === 'failed' && status.isRolledBack && !this.isJudging) this.#handleRollback(status.failure);
     if (status === undefined && crash === undefined) this.#confirmHealth(isTargetDue && hasReloaded);
   }
 
@@ -276,6 +277,15 @@ export class Pacing {
   async close(): Promise<void> {
     this.#closed.abort();
     await Promise.all([this.#rollout.close(), this.#probeLoop]);
+  }
+
+  /** The previous files work after all, so the next attempt needs a turn. */
+  #handleRollback(cause: Failure): void {
+    const { phase, target } = this.#rollout.state;
+    const initial = this.#initialFiles;
+    if (this.#isFinalCure && this.isVerifying) this.recordFailure(STAGE_REASONS.reload!, cause);
+    else if (phase.kind === 'running' && initial !== undefined && initial.id !== target.id)
+      this.#rollout.noteRestored(initial, STAGE_REASONS.reload!);
   }
 
   async #start(newest: Offer<Content>): Promise<void> {
@@ -299,6 +309,7 @@ export class Pacing {
       },
     });
     this.#isStarted = true;
+    this.#initialFiles = existing;
     if (!isRunning) return;
     this.#rollout.noteStarted();
     this.#confirmHealth(false);

@@ -154,6 +154,8 @@ export type InstanceEvent<V> =
   /** Follows a transition to unhealthy, once it is known whether the rollout is still in progress. */
   | ({ readonly kind: 'degraded' } & Pick<ApplicationExit, 'isRollingOut'>)
   | ({ readonly kind: 'exited' } & ApplicationExit)
+  /** `target` has failed outside a turn, and the application has since recovered with `values`. */
+  | { readonly kind: 'restored'; readonly values: V; readonly reason: string }
   /** A load balancer has found the instance failing real requests. */
   | ({ readonly kind: 'blamed' } & Blame & Pick<ApplicationExit, 'isRollingOut'>)
   /** The turn is a rollback, or an operator has accepted its values, so findings do not count against them. */
@@ -261,6 +263,8 @@ export function transition<V extends ValueSet>(
       return state.startedMs === undefined
         ? state
         : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event, policy, nowMs));
+    case 'restored':
+      return revertCure(state, event.values, event.reason, {});
     case 'tick':
       return tick(state, policy, nowMs);
     case 'expired':

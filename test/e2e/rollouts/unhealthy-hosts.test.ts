@@ -30,6 +30,22 @@ describe('a renderer that starts while its service is down', CONCURRENT_TEST_OPT
     await fleet.waitForStatus('halted');
   });
 
+  it('waits for a turn once its previous files have replaced the newest ones', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publishOk('10');
+    const probe = `probe_cmd = "grep 10 ${fleet.directory}/web-1/pool"\nprobe_cmd_timeout = "3s"`;
+    await fleet.add('exec_cmd', 1, { fields: `max_parallel = 1\nmin_healthy = "200ms"\n${probe}` });
+    await fleet.waitUntilSettled();
+    const [host] = fleet.instances as [Instance];
+    await host.process.kill('SIGTERM');
+    await fleet.publishOk('20');
+    await fleet.restart(host);
+    // Only a failed turn halts a rollout.
+    await fleet.waitForStatus('halted');
+    await fleet.waitUntilServing('10');
+    expect(fleet.listInstancesByEvent('20').length).toBeLessThanOrEqual(2);
+  });
+
   it('replaces outdated files with those that its group is running', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publishOk('10');
