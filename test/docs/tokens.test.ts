@@ -38,6 +38,8 @@ it('the commands on the tokens page create and revoke a token, and enroll, revok
         expectedOutput: /^-rw-------/,
       },
       'rosterctl token list': {
+        // A member records a use in the background, and the table omits the column until then.
+        before: formatWaitLoop("rosterctl token list | grep 'LAST USED'"),
         expectedOutput: /^NAME +KIND +USER +CREATOR +EXPIRES +LAST USED\ndeploy-web +api +deploy-web +root +in \d+d /,
       },
       'roster registrator': { after: `agent=$!\n${formatWaitLoop(IS_ENROLLED, 'kill -0 $agent')}` },
