@@ -1,6 +1,5 @@
-import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { accessSync, constants, existsSync, statSync } from 'node:fs';
+import { delimiter, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { TestContext } from 'vitest';
 
@@ -94,11 +93,16 @@ function locatePeer(peer: Peer): string | undefined {
   if (peer === 'vitepress') return [VITEPRESS].find((path) => existsSync(path));
   if (peer === 'consul.py') return [`${PYTHON_MODULES}/consul`].find((path) => existsSync(path));
   const names = PROGRAM_NAMES[peer] ?? [peer];
-  const script = `PATH="$PATH:/usr/sbin:/sbin"; ${names.map((name) => `command -v ${name}`).join(' || ')}`;
+  const directories = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin'];
+  return names.flatMap((name) => directories.map((directory) => resolve(directory, name))).find(isExecutable);
+}
+
+function isExecutable(path: string): boolean {
   try {
-    return execFileSync('/bin/sh', ['-c', script], { encoding: 'utf8' }).trim();
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
   } catch {
-    return undefined;
+    return false;
   }
 }
 

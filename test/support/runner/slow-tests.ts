@@ -5,12 +5,12 @@ import { listTests } from './test-files.ts';
 /** Tests that use real clusters or compare against etcd. */
 const SLOW_DIRECTORIES = /^test\/(?:e2e|compatibility\/(?!consumers)[^/]+)\//;
 
-/** Its callers run an agent, a renderer or another program in real time, and these spawn commands. */
-const EMBEDDED_STORE = 'test/support/embedded.ts';
+/** Their callers run an agent, a renderer or another program in real time, and these spawn commands. */
+const PROGRAM_HELPERS = ['test/support/embedded.ts', 'test/support/peers.ts'];
 
 /** Whether `file`, or any test helper it imports, spawns other processes. */
 function startsProcesses(file: string, seen = new Set<string>()): boolean {
-  if (file === EMBEDDED_STORE) return true;
+  if (PROGRAM_HELPERS.includes(file)) return true;
   if (seen.has(file)) return false;
   seen.add(file);
   const text = readFileSync(file, 'utf8');
