@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { eventually } from '../registrator/wait.ts';
+import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { freePort } from '../support/ports.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
+import { rosterMain } from '../support/roster.ts';
 import { scaleRuns } from '../support/tier.ts';
 import { TestProcess } from './discovery/harness.ts';
 
@@ -23,7 +24,7 @@ interface Agent {
 }
 
 let directory: string;
-let store: RunningRoster;
+let store: EmbeddedStore;
 const agents: Agent[] = [];
 
 function launch(name: string, port: string): TestProcess {
@@ -38,7 +39,7 @@ const isReady = async ({ url }: Agent): Promise<boolean> =>
 
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'roster-consul-agents-'));
-  store = await startRoster();
+  store = await startEmbedded();
   for (const name of ['h1', 'h2']) {
     const port = String(await freePort());
     agents.push({ name, url: `http://127.0.0.1:${port}`, actor: launch(name, port) });

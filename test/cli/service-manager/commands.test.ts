@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestProcess } from '../../e2e/discovery/harness.ts';
+import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
+import { rosterMain } from '../../support/roster.ts';
 import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 import { FakeNotifySocket } from './notify-socket.ts';
 
@@ -14,11 +15,11 @@ const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 
 /** Verifies the notifications that `Type=notify` and `WatchdogSec=` units rely on, for each long-running command. */
 describe.skipIf(python === undefined)('service manager notifications', () => {
-  let store: RunningRoster;
+  let store: EmbeddedStore;
   let directory: string;
   let commands: Record<string, string[]>;
   beforeAll(async () => {
-    store = await startRoster();
+    store = await startEmbedded();
     directory = await mkdtemp(join(tmpdir(), 'roster-managed-'));
     await mkdir(join(directory, 'conf.d'));
     await mkdir(join(directory, 'services'));

@@ -4,8 +4,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
+import { startEmbedded } from '../../support/embedded.ts';
 import { findPeer } from '../../support/peers.ts';
-import { startRoster } from '../../support/roster.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';
 import { Comparison } from './comparison.ts';
 import { createConsulImplementation, createRosterImplementation, Datacenter } from './datacenter.ts';
@@ -24,7 +24,7 @@ it.skipIf(consulBinary === undefined)(
   `matches Consul's responses (ROSTER_CONSUL_SEED=${SEED})`,
   { timeout: 120_000 + STEP_COUNT * 2_000 },
   async () => {
-    const store = await startRoster();
+    const store = await startEmbedded();
     onTestFinished(() => store.stop());
     const sides = [
       await Datacenter.create(createConsulImplementation(consulBinary!)),

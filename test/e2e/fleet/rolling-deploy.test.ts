@@ -5,9 +5,10 @@ import { createServer, get, type Server } from 'node:http';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { eventually } from '../../registrator/wait.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { rosterctlMain, startRoster } from '../../support/roster.ts';
+import { rosterctlMain } from '../../support/roster.ts';
 import { TIER } from '../../support/tier.ts';
 import { TestDeployment } from './deployment.ts';
 
@@ -79,7 +80,7 @@ function request(port: number): Promise<string> {
 
 it('a rolling deploy with drain --wait and wait --rendered drops no requests', async (context) => {
   const { nginx, haproxy } = requirePeers(context, 'nginx', 'haproxy');
-  const store = await startRoster();
+  const store = await startEmbedded();
   const deployment = new TestDeployment(store.endpoint);
   const servers = new Map<number, Server>();
   const proxies: ChildProcess[] = [];

@@ -8,10 +8,11 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, type TestContext, vi } from 'vitest';
 import { type Outcome, rosterctl } from '../../ctl/run-ctl.ts';
+import { startEmbedded } from '../../support/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
-import { rosterMain, startRoster } from '../../support/roster.ts';
+import { rosterMain } from '../../support/roster.ts';
 import { TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 import { TestProcess } from '../discovery/harness.ts';
 
@@ -72,7 +73,7 @@ export class Fleet {
     this.write('events', '');
   }
 
-  static async start(context: TestContext, starting: Promise<Store> = startRoster()): Promise<Fleet> {
+  static async start(context: TestContext, starting: Promise<Store> = startEmbedded()): Promise<Fleet> {
     const store = await starting;
     const fleet = new Fleet(store.endpoint);
     context.onTestFinished(async ({ task }) => {
