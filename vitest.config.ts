@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { SLOW_FILES_MAX } from './test/support/runner/admission.ts';
 import { HEAP_FLAGS } from './test/support/runner/heap-flags.ts';
 import { NATIVE_SOURCES } from './test/support/runner/native-sources.ts';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
@@ -61,8 +62,7 @@ export default defineConfig({
           name: 'slow',
           include: selectAmong(slowTests),
           pool: slowPool,
-          // These tests spend more than half of their time waiting for processes and timers.
-          maxWorkers: Math.min(2 * cores + 1, 8),
+          maxWorkers: SLOW_FILES_MAX,
           sequence: { groupOrder: 1 },
           ...buildTimeouts(TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS),
         },

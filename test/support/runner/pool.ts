@@ -1,6 +1,7 @@
 /** Starts each test process in its own network namespace, which has only a loopback interface. */
 import { fork, spawnSync } from 'node:child_process';
-import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from 'vitest/node';
+import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer, type WorkerRequest } from 'vitest/node';
+import { Admission } from './admission.ts';
 
 const POOL_NAME = 'loopback';
 const LOOPBACK_UP_COMMAND = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up';
@@ -36,6 +37,32 @@ class LoopbackWorker extends ForksPoolWorker {
   }
 }
 
+/** Returns a worker class that runs each file only once it is admitted. */
+function withAdmission(Worker: typeof ForksPoolWorker): typeof ForksPoolWorker {
+  const admission = new Admission();
+  return class extends Worker {
+    override readonly name = POOL_NAME;
+    #leave: (() => void) | undefined;
+
+    override async start(): Promise<void> {
+      await super.start();
+      this.on('exit', () => this.#release());
+    }
+
+    override send(message: WorkerRequest): void {
+      // Vitest sends the next file, or stops the worker, as soon as a file has ended.
+      if (message.type === 'run' || message.type === 'stop') this.#release();
+      if (message.type === 'run') this.#leave = admission.enter(() => super.send(message));
+      else super.send(message);
+    }
+
+    #release(): void {
+      this.#leave?.();
+      this.#leave = undefined;
+    }
+  };
+}
+
 class UnavailableWorker extends ForksPoolWorker {
   override start(): Promise<void> {
     return Promise.reject(
@@ -60,4 +87,6 @@ const hasNamespaces = !isHostAllowed && spawnSync('unshare', [...UNSHARE_ARGS, '
 export const fastPool = hasNamespaces ? createPool(LoopbackWorker) : 'forks';
 
 /** Pool for tests that spawn other processes, which only a namespace can confine. */
-export const slowPool = hasNamespaces || isHostAllowed ? fastPool : createPool(UnavailableWorker);
+export const slowPool = createPool(
+  hasNamespaces || isHostAllowed ? withAdmission(hasNamespaces ? LoopbackWorker : ForksPoolWorker) : UnavailableWorker,
+);
