@@ -3,7 +3,7 @@ import { availableParallelism, cpus } from 'node:os';
 
 const SAMPLE_INTERVAL_MS = 500;
 /** The share of all CPU time that must have been idle since the last sample for an extra file to start. */
-const IDLE_SHARE_MIN = 0.25;
+const IDLE_SHARE_MIN = 0.1;
 
 /** Slow tests spend more than half of their time waiting for processes and timers. */
 export const SLOW_FILES_MIN = Math.min(2 * availableParallelism() + 1, 8);
