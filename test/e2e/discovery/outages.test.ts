@@ -2,13 +2,15 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/index.ts';
+import { readProcess } from '../../../lib/process/process-table.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../../support/roster.ts';
 import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
-import { type NginxFixture, startNginx, stopNginx, TestProcess } from './harness.ts';
-import { fetchRoot, LoadGenerator } from './requests.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
+import { findChildPid, type NginxFixture, startNginx, stopNginx, TestProcess } from './harness.ts';
+import { LoadGenerator } from './requests.ts';
 
 /**
  * Each component between the services and nginx fails in turn while clients send requests. With `min_keys`, no request
@@ -52,6 +54,8 @@ describe('nginx behind a renderer with min_keys', () => {
     const { confDir, folder, upstreams, port } = fixture;
     const { endpoint } = store;
     client = new Client({ endpoints: [endpoint] });
+    const master = fixture.nginx.child.pid!;
+    const firstWorker = await vi.waitUntil(() => findChildPid(master), WAIT_TIMEOUT_MS);
 
     const definitions = join(folder, 'services.d');
     const define = (i: number, id = `s${i}`): Promise<void> => {
@@ -99,12 +103,8 @@ describe('nginx behind a renderer with min_keys', () => {
     };
 
     let agent = startAgent();
-    // The nginx worker with the initial configuration, which has no servers, may still handle some requests.
-    const isSteady = async (): Promise<boolean> => {
-      for (let i = 0; i < SERVICES; i++) if ((await fetchRoot(port)) === undefined) return false;
-      return true;
-    };
-    await expect.poll(isSteady).toBe(true);
+    // The first worker has no servers, and nginx lets it accept connections for another 100 ms after a reload.
+    await expect.poll(() => readProcess(firstWorker)).toBeUndefined();
     const load = new LoadGenerator(port, 4);
 
     await expectTemplateError(`${good}{{#if`);
@@ -130,7 +130,8 @@ describe('nginx behind a renderer with min_keys', () => {
 
     await expect.poll(() => load.requestCount).toBeGreaterThan(REQUESTS_MIN);
     await load.stop();
-    expect(load.failures, `of ${load.requestCount} requests`).toBe(0);
+    const errorLog = await readFile(join(folder, 'error.log'), 'utf8');
+    expect(load.failures, `of ${load.requestCount} requests\n${errorLog.slice(-3_000)}`).toBe(0);
     expect(renderer.child.exitCode, renderer.stderr).toBeNull();
     await agent.kill('SIGTERM');
   });
