@@ -215,6 +215,8 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
   it('shows keys as of the time in the URL, and lists keys deleted by users', async () => {
     await put('/old/gone', 'x');
     const beforeDelete = new Date().toISOString();
+    // A point in time includes the changes made in the same millisecond.
+    await expect.poll(() => Date.now()).toBeGreaterThan(Date.parse(beforeDelete));
     await fetch(keyUrl('/old/gone'), { method: 'DELETE', headers: { 'x-roster-author': 'cleo@pc' } });
     await put('/new/key', 'x');
     await open(`keys?at=${beforeDelete}`);
