@@ -109,13 +109,16 @@ export const rosterctlRunner: CommandRunner = async (endpoint, args, step, whenS
   return outcome;
 };
 
+/** On a busy host, a request with a password can exceed the default of two seconds. */
+const V2_TIMEOUT_FLAGS = ['--timeout', '15s', '--total-timeout', '15s'];
+
 /** Runs steps with Debian's etcdctl in v2 mode. */
 export const etcdctlV2Runner =
   (binary: string): CommandRunner =>
   (endpoint, args, step, whenStarted) =>
     new Promise((resolve, reject) => {
       const env = { PATH: process.env.PATH, ETCDCTL_API: '2', ETCDCTL_ENDPOINTS: `http://${endpoint}` };
-      const child = spawn(binary, args, { env, stdio: ['pipe', 'pipe', 'pipe'] });
+      const child = spawn(binary, [...V2_TIMEOUT_FLAGS, ...args], { env, stdio: ['pipe', 'pipe', 'pipe'] });
       const timer = setTimeout(() => child.kill('SIGKILL'), 20_000);
       const output = { code: null as number | null, stdout: '', stderr: '' };
       let concurrentSteps: Promise<void> | undefined;
@@ -150,7 +153,7 @@ export const rosterctlV2Runner: CommandRunner = async (endpoint, args, step, whe
     concurrentSteps = whenStarted();
   };
   if (step.during !== undefined) void waitForV2Watcher(endpoint).then(begin);
-  const outcome = await rosterctl(args, {
+  const outcome = await rosterctl([...V2_TIMEOUT_FLAGS, ...args], {
     stdin: step.stdin ?? '',
     env: { ETCDCTL_API: '2', ETCDCTL_ENDPOINTS: `http://${endpoint}` },
     signal: AbortSignal.any([interrupt.signal, AbortSignal.timeout(20_000)]),
