@@ -58,6 +58,8 @@ beforeAll(() => {
     compilerOptions: {
       rootDir: root,
       outDir: join(buildDir, 'out'),
+      // `npm run check` covers the types.
+      noCheck: true,
       incremental: false,
       tsBuildInfoFile: null,
       typeRoots: [join(root, 'node_modules/@types')],
