@@ -50,7 +50,6 @@ export default defineConfig({
           exclude: selectAmong(slowTests),
           env: { ROSTER_TEST_TIER: readTier('quick') },
           pool: fastPool,
-          // Not for the slow tests: uncollected buffers make it more expensive to spawn a process.
           execArgv: HEAP_FLAGS,
           maxWorkers: Math.min(cores + 1, 8),
           ...byTier({ ci: buildTimeouts(60_000, 45_000), soak: buildTimeouts(1_800_000, 450_000) }),
@@ -62,6 +61,7 @@ export default defineConfig({
           name: 'slow',
           include: selectAmong(slowTests),
           pool: slowPool,
+          execArgv: HEAP_FLAGS,
           maxWorkers: SLOW_FILES_MAX,
           sequence: { groupOrder: 1 },
           ...buildTimeouts(TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS),
