@@ -6,6 +6,9 @@ import { spawn } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { sendSignal } from '../../lib/process/process-group.ts';
+import { listProcesses, readArguments } from '../../lib/process/process-table.ts';
 import {
   connectToEngine,
   createBusyboxImage,
@@ -18,6 +21,19 @@ import {
 export interface RunningPodman extends Engine {
   /** Removes all containers and stops the engine. */
   stop(): Promise<void>;
+}
+
+/**
+ * A container's `conmon` outlives the engine, by five minutes for an exec session. It then runs `podman container
+ * cleanup`, which recreates the engine's directories.
+ */
+async function killMonitors(directory: string): Promise<void> {
+  for (;;) {
+    const monitors = listProcesses().filter(({ pid }) => readArguments(pid).includes(join(directory, 'data')));
+    if (monitors.length === 0) return;
+    for (const { pid } of monitors) sendSignal(pid, 'SIGKILL');
+    await sleep(10);
+  }
 }
 
 /** Starts `podman system service` (`binary`) with a `roster` network and an image built from `busybox`. */
@@ -75,6 +91,7 @@ export async function startPodman(binary: string, busybox: string): Promise<Runn
       if (!hasExited()) await removeEverything(engine.api);
       child.kill('SIGKILL');
       await exited;
+      await killMonitors(directory);
       await unmountUnder(directory);
       await rm(directory, { recursive: true, force: true });
     },
