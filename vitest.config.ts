@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { SLOW_FILES_MAX } from './test/support/runner/admission.ts';
-import { HEAP_FLAGS } from './test/support/runner/heap-flags.ts';
+import { HEAP_FLAGS, SLOW_HEAP_FLAGS } from './test/support/runner/heap-flags.ts';
 import { NATIVE_SOURCES } from './test/support/runner/native-sources.ts';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
 import { LongFirstSequencer } from './test/support/runner/sequencer.ts';
@@ -61,7 +61,7 @@ export default defineConfig({
           name: 'slow',
           include: selectAmong(slowTests),
           pool: slowPool,
-          execArgv: HEAP_FLAGS,
+          execArgv: SLOW_HEAP_FLAGS,
           maxWorkers: SLOW_FILES_MAX,
           sequence: { groupOrder: 1 },
           ...buildTimeouts(TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS),
