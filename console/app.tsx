@@ -4,6 +4,7 @@ import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { focusSearch, isHelpOpen, isTyping, openHelp, TopBar } from './bar.tsx';
 import { Lazy } from './components/lazy.tsx';
+import { changeToUndo, LazyUndo } from './fleet/lazy-undo.tsx';
 import { problemSummary } from './fleet/problem-summary.ts';
 import { focusOn, keepFocus } from './keep-focus.ts';
 import { buildHref, navigate, route } from './routing/route.ts';
@@ -53,6 +54,7 @@ export function App(): JSX.Element {
       <div data-screen={screen.name} key={screen.name}>
         <CurrentScreen screen={screen} />
       </div>
+      {changeToUndo.value === undefined ? null : <LazyUndo change={changeToUndo.value} />}
       {isHelpOpen.value ? <Lazy load={async () => (await import('./help.tsx')).Help} /> : null}
     </>
   );

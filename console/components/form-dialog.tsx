@@ -41,22 +41,31 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
   const submit = (event: Event) => {
     event.preventDefault();
     setBusy(true);
+    setError(undefined);
     onSubmit(new FormData(event.currentTarget as HTMLFormElement))
       .then(() => dialog.current?.close(), setError)
       .finally(() => setBusy(false));
   };
+  // `fetch` throws a TypeError whether the request or only its response was lost.
+  const outcome =
+    error instanceof TypeError ? t('The change may or may not have been applied.') : t('The request failed.');
   return (
     <dialog ref={dialog} aria-label={title} onClose={onClose}>
       <form class="form" onSubmit={submit}>
         <h2>{title}</h2>
-        {error === undefined ? null : <ErrorMessage what={t('The request failed.')} error={error} />}
+        {error === undefined ? null : <ErrorMessage what={outcome} error={error} />}
         {children}
+        {busy ? (
+          <p class="soft" role="status">
+            {t('Waiting for the server. Closing this dialog does not cancel the change.')}
+          </p>
+        ) : null}
         <div class="acts">
           <button type="submit" class={isDestructive ? 'btn danger' : 'btn main'} disabled={busy || waits}>
             {button}
           </button>
           <button type="button" class="btn" onClick={() => dialog.current!.close()}>
-            {t('Cancel')}
+            {busy ? t('Close') : t('Cancel')}
           </button>
           <CopyAs requiresInput commands={commands} languages={languages} />
         </div>

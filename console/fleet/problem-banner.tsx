@@ -1,11 +1,10 @@
 /** A screen's headline: the problem, when it began, its cause, and the relevant actions. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { buildHref } from '../routing/route.ts';
 import { mayWriteKey } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
 import { findCauseLazily } from './lazy-causes.ts';
-import { LazyUndo } from './lazy-undo.tsx';
+import { openUndo } from './lazy-undo.tsx';
 import type { Phrase } from './phrase.ts';
 import { type FleetProblem, formatAuthorName, formatMoreProblems } from './problems.ts';
 
@@ -45,7 +44,6 @@ export function ProblemBanner({ problem, others = [], note = '', isOpen, childre
   const cause = findCauseLazily(problem);
   const undo = cause?.canUndo === true ? cause.change : undefined;
   const sentence = problem.sentence.toSpliced(-1, 0, ...(cause?.clause ?? []));
-  const [isConfirming, setIsConfirming] = useState(false);
   const linkLabel = kind === 'store' ? t('View cluster') : t('View {name}', { name: subject });
   return (
     <section class="lede" aria-label={t('Status')}>
@@ -68,7 +66,7 @@ export function ProblemBanner({ problem, others = [], note = '', isOpen, childre
       {note === '' ? null : <p class="warn">{note}</p>}
       <div class="acts">
         {undo === undefined || !mayWriteKey(undo.key) ? null : (
-          <button type="button" class="btn main" onClick={() => setIsConfirming(true)}>
+          <button type="button" class="btn main" onClick={() => openUndo(undo)}>
             {t('Undo {name}’s change…', { name: formatAuthorName(undo.author) })}
           </button>
         )}
@@ -79,7 +77,6 @@ export function ProblemBanner({ problem, others = [], note = '', isOpen, childre
         )}
         {children}
       </div>
-      {isConfirming && undo !== undefined ? <LazyUndo change={undo} onClose={() => setIsConfirming(false)} /> : null}
     </section>
   );
 }

@@ -1,9 +1,9 @@
 /** Reverts a single change: shows both values and writes the previous value, unless the key has changed since. */
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import { Confirm } from '../components/confirm.tsx';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { DiffView, useDiff } from '../components/diff-view.tsx';
 import { ErrorMessage } from '../components/error-message.tsx';
+import { FormDialog } from '../components/form-dialog.tsx';
 import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
 import { formatDeleteCommands, formatSaveCommands } from '../store/commands.ts';
 import { deleteKey, type LeasePlan, planLease, saveKey } from '../store/save-key.ts';
@@ -33,7 +33,8 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
   const [plan, setPlan] = useState<UndoPlan>();
   const [error, setError] = useState<unknown>();
   useEffect(() => void planUndo(change).then(setPlan, setError), [change]);
-  if (error !== undefined) return <ErrorMessage what={t('Failed to undo the change.')} error={error} />;
+  const title = t('Undo {name}’s change?', { name: formatAuthorName(change.author) });
+  if (error !== undefined) return <FailureDialog title={title} error={error} onClose={onClose} />;
   if (plan === undefined) return null;
   const { before, after, lease, losesLease } = plan;
   const { key } = change;
@@ -45,14 +46,14 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
     if (!ok) throw new ResponseError(412, { error: t('The key has been modified since this change.') });
   };
   return (
-    <Confirm
-      harmless={before !== undefined && !losesLease}
-      title={t('Undo {name}’s change?', { name: formatAuthorName(change.author) })}
+    <FormDialog
+      isDestructive={before === undefined || losesLease}
+      title={title}
       button={losesLease ? t('Restore without lease') : t('Undo')}
       commands={() =>
         before === undefined ? formatDeleteCommands(key, at) : formatSaveCommands(key, before, at, '', lease)
       }
-      onConfirm={() => void run().then(onClose, setError)}
+      onSubmit={run}
       onClose={onClose}
     >
       <p class="named mono">{toDisplayText(key)}</p>
@@ -64,7 +65,24 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
         </p>
       ) : null}
       <UndoPreview from={after} to={before} />
-    </Confirm>
+    </FormDialog>
+  );
+}
+
+function FailureDialog({ title, error, onClose }: { title: string; error: unknown; onClose: () => void }): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useEffect(() => dialog.current!.showModal(), []);
+  return (
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <form class="form" method="dialog">
+        <ErrorMessage what={t('Failed to undo the change.')} error={error} />
+        <div class="acts">
+          <button type="submit" class="btn">
+            {t('Close')}
+          </button>
+        </div>
+      </form>
+    </dialog>
   );
 }
 

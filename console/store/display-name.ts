@@ -7,7 +7,8 @@ const nameSetting = createSetting('name');
 
 /** Empty if the user declined to give a name; undefined if the user has not been prompted yet. */
 export const displayName = signal(nameSetting.read());
-setAuthorNameProvider(() => displayName.value ?? '');
+// A change without an author would be listed as automated.
+setAuthorNameProvider(() => displayName.value || 'console');
 
 /** Maximum name length in characters, chosen to stay within the store's byte limit. */
 export const NAME_LENGTH_MAX = 40;

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
 import { findPeer } from '../support/peers.ts';
@@ -189,6 +189,71 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
     await expect.poll(() => get('/config/prod/app.json')).toContain('"port": 80');
     expect(tab.errors).toEqual([]);
+  });
+
+  it.for([
+    ['the key', 'keys//contested/key'],
+    ['recent activity', ''],
+  ] as const)('rejects an undo from %s if the key changes while the dialog is open', async ([origin, hash]) => {
+    await put('/contested/key', 'first', 'ann@pc');
+    await put('/contested/key', 'second', 'bob@pc', `Undo from ${origin}`);
+    await open(hash);
+    const entry =
+      hash === ''
+        ? page.getByRole('listitem').filter({ hasText: `Undo from ${origin}` })
+        : page.getByRole('region', { name: 'Latest change' }).filter({ hasText: 'Saved by bob' });
+    await entry.getByRole('button', { name: 'Undo…' }).click();
+    const dialog = page.getByRole('dialog', { name: 'Undo bob’s change?' });
+    await dialog.waitFor();
+    await put('/contested/key', 'third', 'cleo@pc');
+    await open('keys//contested/key');
+    await page.getByText('Saved by cleo').waitFor();
+    await dialog.getByRole('button', { name: 'Undo', exact: true }).click();
+    await dialog.getByRole('alert').getByText('The key has been modified since this change.').waitFor();
+    expect(await get('/contested/key')).toBe('third');
+    await dialog.getByRole('button', { name: 'Cancel' }).click();
+    await dialog.waitFor({ state: 'detached' });
+  });
+
+  it('keeps the outcome of an undo in view, and does not call a lost response a failure', async () => {
+    const toLines = (word: string) => Array.from({ length: 100 }, (_, line) => `${word} ${line}\n`).join('');
+    await put('/contested/long', toLines('old'));
+    await put('/contested/long', toLines('new'), 'dana@pc');
+    await open('keys//contested/long');
+    await page.getByText('Saved by dana').waitFor();
+    const dialog = page.getByRole('dialog');
+    await button('Undo…').click();
+    await dialog.getByRole('region', { name: 'Changes' }).waitFor();
+    const writes: Route[] = [];
+    await page.route('**/kv/txn', (route) =>
+      route.request().postData()!.includes('request_put') ? writes.push(route) : route.continue(),
+    );
+    await button('Undo').click();
+    await dialog.getByText('Closing this dialog does not cancel the change.').waitFor();
+    await expect.poll(() => writes.length).toBe(1);
+    await writes[0]!.fetch();
+    await writes[0]!.abort();
+    await page.unroute('**/kv/txn');
+    await dialog.getByRole('alert').getByText('The change may or may not have been applied.').waitFor();
+    expect(await get('/contested/long')).toBe(toLines('old'));
+    expect(await dialog.evaluate((element) => element.scrollHeight - element.clientHeight)).toBe(0);
+    await button('Cancel').click();
+    await open('');
+    await page.getByRole('listitem').filter({ hasText: 'long' }).getByText('Undo the change from').waitFor();
+  });
+
+  it('says why an undo cannot be prepared', async () => {
+    await put('/contested/unread', 'first');
+    await put('/contested/unread', 'second', 'erin@pc');
+    await open('keys//contested/unread');
+    await page.getByText('Saved by erin').waitFor();
+    await page.route('**/kv/range', (route) => route.abort());
+    await button('Undo…').click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByText('The server is unreachable.').waitFor();
+    await page.unroute('**/kv/range');
+    await dialog.getByRole('button', { name: 'Close' }).click();
+    await dialog.waitFor({ state: 'detached' });
   });
 
   it('compares settings with an earlier version and a sibling directory, and previews a copy before saving', async () => {

@@ -1,6 +1,6 @@
 /** Shows the effects of a key's latest change, with an undo button. */
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect } from 'preact/hooks';
 import { parseTime } from '../../../model/fleet/instance-status.ts';
 import { Icon } from '../../components/icon.tsx';
 import { Trail, type TrailStep } from '../../components/trail.tsx';
@@ -8,7 +8,7 @@ import { findCause } from '../../fleet/causes.ts';
 import type { RecordedChange } from '../../fleet/changes.ts';
 import { type Effect, type Effects, findEffects, isConfirmed, isReloaded } from '../../fleet/effects.ts';
 import { followFiles, getFileName } from '../../fleet/files.ts';
-import { LazyUndo } from '../../fleet/lazy-undo.tsx';
+import { openUndo } from '../../fleet/lazy-undo.tsx';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import type { FleetService } from '../../fleet/services.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
@@ -18,7 +18,6 @@ import { formatUniqueList, useDependentServices } from './key-readers.ts';
 import type { OpenKey } from './open-key.ts';
 
 export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
-  const [isConfirming, setIsConfirming] = useState(false);
   useEffect(followFiles, []);
   const services = useDependentServices(open.key);
   const change = open.versions.value[0]?.change;
@@ -28,11 +27,10 @@ export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
     <section class="after" aria-label={t('Latest change')}>
       <Trail steps={buildSteps(change, services)} />
       {mayWriteKey(open.key) && open.draft.value === undefined ? (
-        <button type="button" class="btn" onClick={() => setIsConfirming(true)}>
+        <button type="button" class="btn" onClick={() => openUndo(change)}>
           <Icon shape="undo" /> {t('Undo…')}
         </button>
       ) : null}
-      {isConfirming ? <LazyUndo change={change} onClose={() => setIsConfirming(false)} /> : null}
     </section>
   );
 }

@@ -3,7 +3,6 @@
  * separate page.
  */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
@@ -11,7 +10,7 @@ import { KeyName } from '../../components/name.tsx';
 import { findCause } from '../../fleet/causes.ts';
 import { changesState, isRelease, type RecordedChange, userChanges } from '../../fleet/changes.ts';
 import { type Difference, lookupDifference } from '../../fleet/differences.ts';
-import { LazyUndo } from '../../fleet/lazy-undo.tsx';
+import { openUndo } from '../../fleet/lazy-undo.tsx';
 import { quorum } from '../../fleet/members.ts';
 import { usePausedChanges } from '../../fleet/paused-changes.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
@@ -27,7 +26,6 @@ import './recent-activity.css';
 const SHOWN_CHANGES_MAX = 20;
 
 export function RecentActivity(): JSX.Element {
-  const [changeToUndo, setChangeToUndo] = useState<RecordedChange>();
   const { visible, newerCount, showNewer, hoverHandlers } = usePausedChanges(userChanges.value);
   const all = visible.slice(0, SHOWN_CHANGES_MAX);
   const days = new Map<string, RecordedChange[]>();
@@ -51,12 +49,7 @@ export function RecentActivity(): JSX.Element {
           {day === '' ? null : <h3>{day}</h3>}
           <ul class="log">
             {changes.map((change) => (
-              <Entry
-                key={`${change.revision} ${change.key}`}
-                change={change}
-                isNewest={isNewest(change, all)}
-                onUndo={setChangeToUndo}
-              />
+              <Entry key={`${change.revision} ${change.key}`} change={change} isNewest={isNewest(change, all)} />
             ))}
           </ul>
         </section>
@@ -64,9 +57,6 @@ export function RecentActivity(): JSX.Element {
       <p class="more">
         <a href={buildHref('overview', 'changes')}>{t('Show automated changes')}</a>
       </p>
-      {changeToUndo === undefined ? null : (
-        <LazyUndo change={changeToUndo} onClose={() => setChangeToUndo(undefined)} />
-      )}
     </aside>
   );
 }
@@ -93,10 +83,9 @@ function formatDay(time = 0): string {
 interface EntryProps {
   readonly change: RecordedChange;
   readonly isNewest: boolean;
-  readonly onUndo: (change: RecordedChange) => void;
 }
 
-function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
+function Entry({ change, isNewest: canUndo }: EntryProps): JSX.Element {
   const { author, time, reason, claimed } = change;
   // When a key changed several times, the files reflect only the latest change.
   const propagation = canUndo ? describePropagation(change) : undefined;
@@ -114,7 +103,7 @@ function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
         <Subject change={change} />
       </span>
       {canUndo && mayWriteKey(change.key) && !isRelease(change.key) ? (
-        <button type="button" class="link" onClick={() => onUndo(change)}>
+        <button type="button" class="link" onClick={() => openUndo(change)}>
           {t('Undo…')}
         </button>
       ) : null}

@@ -31,6 +31,9 @@ export const others: Readonly<Record<string, string>> = {
   '{n} changes': '{n} 次变更',
   Users: '用户',
   'The request failed.': '请求失败。',
+  'The change may or may not have been applied.': '无法确定变更是否已生效。',
+  'Waiting for the server. Closing this dialog does not cancel the change.':
+    '正在等待服务器响应。关闭此对话框不会取消变更。',
   Roles: '角色',
   'Clients without credentials will lose access immediately.': '没有凭据的客户端将立即失去访问权限。',
   'Add user': '添加用户',
