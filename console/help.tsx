@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { NAME_KEY, NAME_MAX as STORE_NAME_MAX } from '../model/store-name.ts';
 import { isHelpOpen } from './bar.tsx';
-import { ErrorMessage } from './components/error-message.tsx';
+import { WriteError } from './components/error-message.tsx';
 import { fromText } from './store/bytes.ts';
 import { displayName, NAME_LENGTH_MAX, setDisplayName } from './store/display-name.ts';
 import { mayWriteKey } from './store/permissions.ts';
@@ -110,7 +110,7 @@ export function Help(): JSX.Element {
                 maxLength={STORE_NAME_MAX}
                 onChange={(event) => void saveClusterName(event.currentTarget.value.trim()).catch(setError)}
               />
-              {error === undefined ? null : <ErrorMessage what={t('Failed to save the name.')} error={error} />}
+              {error === undefined ? null : <WriteError what={t('Failed to save the name.')} error={error} />}
             </dd>
           </>
         ) : null}

@@ -15,3 +15,14 @@ export function ErrorMessage({ what: title, error }: { what: string; error: unkn
     </div>
   );
 }
+
+/** The store or a proxy returns these statuses after a timeout or a lost leader, when a write may still commit. */
+const UNKNOWN_OUTCOME_STATUSES: ReadonlySet<number> = new Set([502, 503, 504]);
+
+/** Shows the error of a write. `what` is the heading only if the write is known to have been rejected. */
+export function WriteError({ what, error }: { what: string; error: unknown }): JSX.Element {
+  // `fetch` throws a TypeError whether the request or only its response was lost.
+  const isUnknown =
+    error instanceof TypeError || (error instanceof ResponseError && UNKNOWN_OUTCOME_STATUSES.has(error.status));
+  return <ErrorMessage what={isUnknown ? t('The change may or may not have been applied.') : what} error={error} />;
+}

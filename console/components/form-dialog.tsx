@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Commands } from '../store/commands.ts';
 import { t } from '../text/text.ts';
 import { CopyAs } from './copy-as.tsx';
-import { ErrorMessage } from './error-message.tsx';
+import { WriteError } from './error-message.tsx';
 
 export interface FormDialogProps {
   readonly title: string;
@@ -46,14 +46,11 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
       .then(() => dialog.current?.close(), setError)
       .finally(() => setBusy(false));
   };
-  // `fetch` throws a TypeError whether the request or only its response was lost.
-  const outcome =
-    error instanceof TypeError ? t('The change may or may not have been applied.') : t('The request failed.');
   return (
     <dialog ref={dialog} aria-label={title} onClose={onClose}>
       <form class="form" onSubmit={submit}>
         <h2>{title}</h2>
-        {error === undefined ? null : <ErrorMessage what={outcome} error={error} />}
+        {error === undefined ? null : <WriteError what={t('The request failed.')} error={error} />}
         {children}
         {busy ? (
           <p class="soft" role="status">

@@ -25,7 +25,7 @@ import { withFailedRelease } from '../../model/rollout-status/failed-release.ts'
 import { LAYERS_KEYWORD } from '../../model/schemas/release-check.ts';
 import { formatSchemaKey } from '../../model/schemas/schema.ts';
 import { haltSource } from '../fleet/halt-source.ts';
-import { displayName } from '../store/display-name.ts';
+import { getClaimedAuthor } from '../store/display-name.ts';
 import { ConsoleStore } from '../store/model-store.ts';
 import { ResponseError, session } from '../store/session.ts';
 import { t } from '../text/text.ts';
@@ -169,4 +169,4 @@ function assertCanary(
 const createConflictError = (): Error =>
   preconditionFailed(t('The configuration has changed. Review it and try again.'));
 
-export const getAuthor = (): string => session.value?.user ?? displayName.value ?? '';
+export const getAuthor = (): string => session.value?.user ?? getClaimedAuthor();

@@ -7,8 +7,10 @@ const nameSetting = createSetting('name');
 
 /** Empty if the user declined to give a name; undefined if the user has not been prompted yet. */
 export const displayName = signal(nameSetting.read());
-// A change without an author would be listed as automated.
-setAuthorNameProvider(() => displayName.value || 'console');
+
+/** Never empty, because a change without an author would be listed as automated. */
+export const getClaimedAuthor = (): string => displayName.value || 'console';
+setAuthorNameProvider(getClaimedAuthor);
 
 /** Maximum name length in characters, chosen to stay within the store's byte limit. */
 export const NAME_LENGTH_MAX = 40;

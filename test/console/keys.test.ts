@@ -242,6 +242,29 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await page.getByRole('listitem').filter({ hasText: 'long' }).getByText('Undo the change from').waitFor();
   });
 
+  it.for([
+    [503, 'etcdserver: request timed out', 'The change may or may not have been applied.'],
+    [502, 'Bad Gateway', 'The change may or may not have been applied.'],
+    [429, 'etcdserver: too many requests', 'Failed to save the key.'],
+  ] as const)('calls a write a failure only if it was rejected: status %i', async ([status, error, heading]) => {
+    const key = `/outcome/${status}`;
+    await put(key, `value ${status}`);
+    await open(`keys/${key}`);
+    await editor().getByText(`value ${status}`).waitFor();
+    await page.route('**/kv/txn', (route) =>
+      route.request().postData()!.includes('request_put')
+        ? route.fulfill({ status, json: { error } })
+        : route.continue(),
+    );
+    await typeAtEnd(' edited');
+    await button('Save').click();
+    const alert = page.getByRole('alert').filter({ hasText: error });
+    expect(await alert.textContent()).toBe(heading + error);
+    await page.unroute('**/kv/txn');
+    await button('Save').click();
+    await expect.poll(() => get(key)).toBe(`value ${status} edited`);
+  });
+
   it('says why an undo cannot be prepared', async () => {
     await put('/contested/unread', 'first');
     await put('/contested/unread', 'second', 'erin@pc');

@@ -272,6 +272,17 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     expect(await notice.count()).toBe(0);
     expect(await client.get(`/_roster/releases/${PREFIX}1`)).toContain('First release');
   });
+
+  it('records console as the author of a release published without a display name', async () => {
+    await page.keyboard.press('?');
+    await dialog().getByLabel('Display name').fill('');
+    await page.keyboard.press('Tab');
+    await page.keyboard.press('Escape');
+    await editPool('14', 'No name');
+    await button('Publish').click();
+    await expect.poll(readPools).toEqual([14, 14, 14]);
+    expect(JSON.parse((await client.get(`/_roster/releases/${PREFIX}14`))!)).toMatchObject({ by: 'console' });
+  });
 });
 
 /** The browser globals used in `page.evaluate`. The tests are compiled without DOM types. */

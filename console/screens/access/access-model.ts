@@ -10,8 +10,10 @@ export const ROOT = 'root';
 
 export const access = signal<UsersAndRoles | undefined>(undefined);
 export const failure = signal<unknown>(undefined);
+export const deleteError = signal<unknown>(undefined);
 
 export async function refresh(): Promise<void> {
+  deleteError.value = undefined;
   try {
     access.value = await readAccess();
     failure.value = undefined;

@@ -1,7 +1,7 @@
 /** The access control screen: authentication status, users, roles, a permission checker and tokens. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { ErrorMessage } from '../../components/error-message.tsx';
+import { ErrorMessage, WriteError } from '../../components/error-message.tsx';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { Path } from '../../components/name.tsx';
 import { findGrantingRole, type RangePermission, type UsersAndRoles } from '../../store/access.ts';
@@ -14,6 +14,7 @@ import {
   access,
   buildEnableAuthCalls,
   DISABLE_AUTH_CALL,
+  deleteError,
   failure,
   formatKeyRange,
   type ListedRole,
@@ -42,6 +43,9 @@ export function Screen(): JSX.Element {
         </section>
       ) : null}
       {failure.value === undefined ? null : <ErrorMessage what={t('The request failed.')} error={failure.value} />}
+      {deleteError.value === undefined ? null : (
+        <WriteError what={t('The request failed.')} error={deleteError.value} />
+      )}
       {value === undefined ? null : (
         <>
           <AuthStatus access={value} />

@@ -9,7 +9,7 @@ import {
   access,
   buildDeleteCall,
   buildUserCalls,
-  failure,
+  deleteError,
   type ListedUser,
   ROOT,
   redactPasswords,
@@ -95,7 +95,7 @@ export function DeleteDialog({ kind, name, onClose }: DeleteDialogProps): JSX.El
       commands={() => formatCallCommands(removal)}
       onConfirm={() =>
         void runCalls([removal]).catch((error: unknown) => {
-          failure.value = error;
+          deleteError.value = error;
         })
       }
       onClose={onClose}

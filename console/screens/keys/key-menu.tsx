@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyItems } from '../../components/copy-as.tsx';
-import { ErrorMessage } from '../../components/error-message.tsx';
+import { WriteError } from '../../components/error-message.tsx';
 import { fromEditorText, type ValueFormat } from '../../components/format.ts';
 import { Menu } from '../../components/menu.tsx';
 import type { RecordedChange } from '../../fleet/changes.ts';
@@ -51,7 +51,7 @@ export function KeyMenu({ open, revision }: { open: OpenKey; revision: number })
           </button>
         ) : null}
       </Menu>
-      {error === undefined ? null : <ErrorMessage what={t('Failed to delete the key.')} error={error} />}
+      {error === undefined ? null : <WriteError what={t('Failed to delete the key.')} error={error} />}
       {isConfirming ? (
         <Confirm
           title={t('Delete this key?')}

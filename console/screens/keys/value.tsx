@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { Editor, type EditorControl } from '../../components/editor.tsx';
-import { ErrorMessage } from '../../components/error-message.tsx';
+import { WriteError } from '../../components/error-message.tsx';
 import {
   detectFormat,
   findCommonFormat,
@@ -104,7 +104,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
         isUnchanged={mayWriteKey(open.key) && !changed}
         onPick={pick}
       />
-      {error === undefined ? null : <ErrorMessage what={t('Failed to save the key.')} error={error} />}
+      {error === undefined ? null : <WriteError what={t('Failed to save the key.')} error={error} />}
       {conflict ? (
         <Conflict open={open} draft={draft} pair={pair} format={format} />
       ) : changed && stored !== undefined ? (

@@ -3,7 +3,7 @@ import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
-import { ErrorMessage } from '../../components/error-message.tsx';
+import { ErrorMessage, WriteError } from '../../components/error-message.tsx';
 import { Icon } from '../../components/icon.tsx';
 import { KeyName } from '../../components/name.tsx';
 import { Countdown, formatTimeLeft, isTtlLow, type TimeLeft } from '../../components/time-left.tsx';
@@ -211,7 +211,7 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
           </div>
         ) : null}
       </div>
-      {error === undefined ? null : <ErrorMessage what={t('Failed to revoke the lease.')} error={error} />}
+      {error === undefined ? null : <WriteError what={t('Failed to revoke the lease.')} error={error} />}
       {queue === undefined ? null : <Queue prefix={queue} own={name} />}
       {keys.length === 0 ? null : (
         <div class="block">

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyAs } from '../../components/copy-as.tsx';
-import { ErrorMessage } from '../../components/error-message.tsx';
+import { WriteError } from '../../components/error-message.tsx';
 import { formatCallCommands, type GatewayCall } from '../../store/call-commands.ts';
 import type { ClusterMember } from '../../store/cluster.ts';
 import { rpc, session } from '../../store/session.ts';
@@ -43,7 +43,7 @@ export function MemberChanges({ members, onChanged }: MemberChangesProps): JSX.E
   const isLeader = members.find(({ role }) => role === 'leader')?.id === session.value?.memberId;
   return (
     <div class="block changes">
-      {error === undefined ? null : <ErrorMessage what={t('Failed to change the cluster membership.')} error={error} />}
+      {error === undefined ? null : <WriteError what={t('Failed to change the cluster membership.')} error={error} />}
       <ul>
         {members.map((member) => (
           <li key={member.id}>

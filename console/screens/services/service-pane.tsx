@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CopyAs } from '../../components/copy-as.tsx';
-import { ErrorMessage } from '../../components/error-message.tsx';
+import { WriteError } from '../../components/error-message.tsx';
 import { Icon } from '../../components/icon.tsx';
 import { coverageWarning, isHealthUnknown } from '../../fleet/coverage.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
@@ -45,7 +45,7 @@ export function ServicePane({ name, service }: { name: string; service: FleetSer
         {t('Services')}
       </a>
       <ServiceStatus name={name} service={service} onAsk={isOff ? undefined : onAsk} />
-      {error === undefined ? null : <ErrorMessage what={t('Failed to update the instance.')} error={error} />}
+      {error === undefined ? null : <WriteError what={t('Failed to update the instance.')} error={error} />}
       {instances.length === 0 ? null : (
         <section class="part">
           {isOff && onAsk !== undefined ? (

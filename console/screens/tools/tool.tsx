@@ -1,7 +1,7 @@
 /** Common layout for a tool: description, controls, progress, and result. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { ErrorMessage } from '../../components/error-message.tsx';
+import { ErrorMessage, WriteError } from '../../components/error-message.tsx';
 import { t } from '../../text/text.ts';
 
 /** Maximum reason length in characters, chosen to stay within the store's byte limit. */
@@ -54,10 +54,12 @@ export interface ToolProps {
   readonly title: string;
   readonly text: string;
   readonly work: Task;
+  readonly isReadOnly?: boolean;
   readonly children: ComponentChildren;
 }
 
-export function Tool({ title, text, work, children }: ToolProps): JSX.Element {
+export function Tool({ title, text, work, isReadOnly = false, children }: ToolProps): JSX.Element {
+  const Failure = isReadOnly ? ErrorMessage : WriteError;
   return (
     <section class="part tool" aria-label={title}>
       <h2>{title}</h2>
@@ -65,7 +67,7 @@ export function Tool({ title, text, work, children }: ToolProps): JSX.Element {
       <div class="work-area">
         {children}
         {work.state === '' ? null : <p role="status">{work.state}</p>}
-        {work.error === undefined ? null : <ErrorMessage what={t('The operation failed.')} error={work.error} />}
+        {work.error === undefined ? null : <Failure what={t('The operation failed.')} error={work.error} />}
       </div>
     </section>
   );

@@ -65,6 +65,7 @@ function Export(): JSX.Element {
   };
   return (
     <Tool
+      isReadOnly
       title={t('Export')}
       text={t('Download all keys under a prefix at a single revision, in the rosterctl export format.')}
       work={work}
@@ -165,6 +166,7 @@ function Snapshot(): JSX.Element {
     });
   return (
     <Tool
+      isReadOnly
       title={t('Snapshot')}
       text={t('Download a full backup. You can restore it with "rosterctl snapshot restore" or with etcd.')}
       work={work}
