@@ -16,7 +16,7 @@ export interface FormDialogProps {
   readonly languages?: readonly (keyof Commands)[];
   /** Disables the submit button. */
   readonly waits?: boolean;
-  readonly children: ComponentChildren;
+  readonly children?: ComponentChildren;
   /** The dialog closes when the returned promise resolves. */
   readonly onSubmit: (form: FormData) => Promise<void>;
   readonly onClose: () => void;

@@ -1,6 +1,6 @@
 /** Key layout for a configuration's records. `prefix` is the configuration's prefix, with a trailing slash. */
 import type { ByteText } from '../byte-text.ts';
-import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
+import { CONFIGURATIONS_PREFIX, PAUSE_NAME, RELEASES_PREFIX } from './prefixes.ts';
 
 export const CANARY_NAME = 'canary';
 
@@ -9,7 +9,7 @@ export const formatCanaryKey = (prefix: ByteText): ByteText => formatConfigurati
 export const formatReleaseKey = (prefix: ByteText, release: number): ByteText =>
   `${RELEASES_PREFIX}${prefix}${release}`;
 /** Exists while an operator has paused the configuration's rollouts. */
-export const formatPauseKey = (prefix: ByteText): ByteText => `${RELEASES_PREFIX}${prefix}pause`;
+export const formatPauseKey = (prefix: ByteText): ByteText => `${RELEASES_PREFIX}${prefix}${PAUSE_NAME}`;
 
 /** The configurations that have a record among `keys`, which are under {@link CONFIGURATIONS_PREFIX}. */
 export function listPrefixes(keys: Iterable<ByteText>): ByteText[] {

@@ -2,6 +2,8 @@
 
 export const CONFIGURATIONS_PREFIX = '/_roster/config/';
 export const RELEASES_PREFIX = '/_roster/releases/';
+/** Takes the place of the release number in the key of a pause. */
+export const PAUSE_NAME = 'pause';
 /** Followed by the configuration's prefix and the encoded instance name. A renderer adds `@` and its identity. */
 export const SUBSCRIBERS_PREFIX = '/_roster/subscribers/';
 /** Followed by the instance name. The value is an `ApplicationReport` (report.ts) as JSON. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
@@ -23,6 +23,7 @@ describe.skipIf(chromiumPath === undefined)('the console shell', () => {
       ['root', 'root'],
       ['mira', 'reader'],
       ['leaver', 'reader'],
+      ['visitor', 'reader'],
     ]) {
       await member.ok(`${AUTH}UserAdd`, { name, password: 'pass' });
       await member.ok(`${AUTH}UserGrantRole`, { user: name, role });
@@ -111,6 +112,31 @@ describe.skipIf(chromiumPath === undefined)('the console shell', () => {
     await button(page, 'Delete').click();
     await button(page, 'Edit leaver…').waitFor({ state: 'detached' });
     await expect.poll(() => readFocusedText(page)).toMatch(/^Users/);
+    await page.context().close();
+  });
+
+  it('reports a deletion whose response was lost without waiting for the list, and reloads the list', async () => {
+    const page = await logIn('root', 'access');
+    await button(page, 'Edit visitor…').click();
+    await button(page, 'Delete visitor…').click();
+    await page.getByRole('heading', { name: 'Delete visitor?' }).waitFor();
+    const held: Route[] = [];
+    await page.route('**/auth/user/{delete,list}', (route) => held.push(route));
+    await button(page, 'Delete').click();
+    await page.getByText('Waiting for the server.').waitFor();
+    await expect.poll(() => held.length).toBe(1);
+    await held[0]!.fetch();
+    await held[0]!.abort();
+    await page.getByRole('dialog').getByText('The change may or may not have been applied.').waitFor();
+    await button(page, 'Cancel').click();
+    await expect.poll(() => held.length).toBe(2);
+    await page.route('**/auth/user/list', (route) => route.abort());
+    await held[1]!.abort();
+    const loadError = page.getByText('Failed to load users and roles.');
+    await loadError.waitFor();
+    await page.unrouteAll();
+    await button(page, 'Edit visitor…').waitFor({ state: 'detached' });
+    expect(await loadError.count()).toBe(0);
     await page.context().close();
   });
 

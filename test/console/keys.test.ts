@@ -265,6 +265,25 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await expect.poll(() => get(key)).toBe(`value ${status} edited`);
   });
 
+  it('drops the draft and the error once a save whose response was lost is seen in the store', async () => {
+    await put('/outcome/lost', 'before');
+    await open('keys//outcome/lost');
+    await editor().getByText('before').waitFor();
+    await page.route('**/kv/txn', (route) =>
+      route.request().postData()!.includes('request_put') ? route.abort() : route.continue(),
+    );
+    await typeAtEnd(' and after');
+    await button('Save').click();
+    const warning = page.getByText('The change may or may not have been applied.');
+    await warning.waitFor();
+    await page.unroute('**/kv/txn');
+    await put('/outcome/lost', 'before and after');
+    await expect.poll(() => warning.count()).toBe(0);
+    await page.getByRole('region', { name: 'Latest change' }).waitFor();
+    expect(await page.getByRole('region', { name: 'Conflict' }).count()).toBe(0);
+    expect(await editor().textContent()).toBe('before and after');
+  });
+
   it('says why an undo cannot be prepared', async () => {
     await put('/contested/unread', 'first');
     await put('/contested/unread', 'second', 'erin@pc');

@@ -283,6 +283,13 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     await expect.poll(readPools).toEqual([14, 14, 14]);
     expect(JSON.parse((await client.get(`/_roster/releases/${PREFIX}14`))!)).toMatchObject({ by: 'console' });
   });
+
+  it('lists a pause in recent activity as a pause, not as a release', async () => {
+    expect(await rosterctl(['--endpoints', store.endpoint, 'config', 'pause', PREFIX])).toMatchObject({ code: 0 });
+    await open('');
+    await page.getByRole('link', { name: 'paused the rollouts of web' }).click();
+    await waitForTitle(/^Release 14 is stable/);
+  });
 });
 
 /** The browser globals used in `page.evaluate`. The tests are compiled without DOM types. */

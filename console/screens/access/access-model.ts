@@ -10,10 +10,8 @@ export const ROOT = 'root';
 
 export const access = signal<UsersAndRoles | undefined>(undefined);
 export const failure = signal<unknown>(undefined);
-export const deleteError = signal<unknown>(undefined);
 
 export async function refresh(): Promise<void> {
-  deleteError.value = undefined;
   try {
     access.value = await readAccess();
     failure.value = undefined;
@@ -28,9 +26,12 @@ const buildAuthCall = (path: string, request: object): GatewayCall => ({ path: `
 export async function runCalls(calls: readonly GatewayCall[]): Promise<void> {
   try {
     for (const { path, request } of calls) await rpc(path, request);
-  } finally {
-    await refresh();
+  } catch (error) {
+    // Without quorum, the reload would delay the error until it too had timed out.
+    void refresh();
+    throw error;
   }
+  await refresh();
 }
 
 /** Replaces passwords with a placeholder in calls that will be copied. */

@@ -1,7 +1,7 @@
 /** The access control screen: authentication status, users, roles, a permission checker and tokens. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { ErrorMessage, WriteError } from '../../components/error-message.tsx';
+import { ErrorMessage } from '../../components/error-message.tsx';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { Path } from '../../components/name.tsx';
 import { findGrantingRole, type RangePermission, type UsersAndRoles } from '../../store/access.ts';
@@ -14,7 +14,6 @@ import {
   access,
   buildEnableAuthCalls,
   DISABLE_AUTH_CALL,
-  deleteError,
   failure,
   formatKeyRange,
   type ListedRole,
@@ -30,10 +29,17 @@ import { Tokens } from './tokens.tsx';
 import { UserForm } from './user-form.tsx';
 import './access.css';
 
+const RETRY_MS = 1000;
+
 export function Screen(): JSX.Element {
   useEffect(() => {
     if (isRoot()) void refresh();
   }, []);
+  useEffect(() => {
+    if (failure.value === undefined || !isRoot()) return;
+    const timer = setTimeout(() => void refresh(), RETRY_MS);
+    return () => clearTimeout(timer);
+  }, [failure.value]);
   const { value } = access;
   return (
     <main id="main" class="access">
@@ -42,9 +48,8 @@ export function Screen(): JSX.Element {
           <h1>{isRoot() ? t('Access') : t('You need the root role to view users and roles.')}</h1>
         </section>
       ) : null}
-      {failure.value === undefined ? null : <ErrorMessage what={t('The request failed.')} error={failure.value} />}
-      {deleteError.value === undefined ? null : (
-        <WriteError what={t('The request failed.')} error={deleteError.value} />
+      {failure.value === undefined ? null : (
+        <ErrorMessage what={t('Failed to load users and roles.')} error={failure.value} />
       )}
       {value === undefined ? null : (
         <>

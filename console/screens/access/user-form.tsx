@@ -1,7 +1,6 @@
 /** The form for a user's password and roles. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../../components/confirm.tsx';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { formatCallCommands, joinCallCommands } from '../../store/call-commands.ts';
 import { t } from '../../text/text.ts';
@@ -9,7 +8,6 @@ import {
   access,
   buildDeleteCall,
   buildUserCalls,
-  deleteError,
   type ListedUser,
   ROOT,
   redactPasswords,
@@ -89,15 +87,12 @@ interface DeleteDialogProps {
 export function DeleteDialog({ kind, name, onClose }: DeleteDialogProps): JSX.Element {
   const removal = buildDeleteCall(kind, name);
   return (
-    <Confirm
+    <FormDialog
+      isDestructive
       title={t('Delete {name}?', { name })}
       button={t('Delete')}
       commands={() => formatCallCommands(removal)}
-      onConfirm={() =>
-        void runCalls([removal]).catch((error: unknown) => {
-          deleteError.value = error;
-        })
-      }
+      onSubmit={() => runCalls([removal])}
       onClose={onClose}
     />
   );

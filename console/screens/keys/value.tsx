@@ -1,6 +1,6 @@
 /** The value editor, with line authorship, a diff of unsaved changes, and both sides of a conflict. */
 import type { JSX } from 'preact';
-import { useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { Editor, type EditorControl } from '../../components/editor.tsx';
 import { WriteError } from '../../components/error-message.tsx';
@@ -47,7 +47,13 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const notes = useLineNotes(open, text, format);
   const problem = useMemo(() => findSyntaxError(text, format), [text, format]);
   const changed = draft !== undefined && (pair === undefined || text !== stored);
-  const conflict = draft !== undefined && draft.base?.modRevision !== pair?.modRevision;
+  const isOutdated = draft !== undefined && draft.base?.modRevision !== pair?.modRevision;
+  const conflict = isOutdated && changed;
+  // A save can commit even though its response is lost. Once the store has the draft's text, nothing is left to save.
+  useEffect(() => {
+    if (isOutdated && !changed && open.draft.value === draft) open.setDraft(undefined);
+    if (draft === undefined) setError(undefined);
+  }, [draft, isOutdated, changed, error]);
 
   const save = async ({ withoutLease = false } = {}) => {
     const value = fromEditorText(text, format);

@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
+import { PAUSE_NAME, RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { KeyName } from '../../components/name.tsx';
 import { findCause } from '../../fleet/causes.ts';
@@ -131,12 +131,14 @@ function Subject({ change: { key, type, revision } }: { change: RecordedChange }
   if (isRelease(key)) {
     const end = key.lastIndexOf('/') + 1;
     const prefix = key.slice(RELEASES_PREFIX.length, end);
+    const release = key.slice(end);
+    const isPause = release === PAUSE_NAME;
+    const name = toDisplayText(prefix.split('/').at(-2) ?? '');
     return (
-      <a href={buildHref('releases', prefix, { release: key.slice(end) })} title={toDisplayText(prefix)}>
-        {t('published release {n} of {name}', {
-          n: key.slice(end),
-          name: toDisplayText(prefix.split('/').at(-2) ?? ''),
-        })}
+      <a href={buildHref('releases', prefix, isPause ? undefined : { release })} title={toDisplayText(prefix)}>
+        {isPause
+          ? t('paused the rollouts of {name}', { name })
+          : t('published release {n} of {name}', { n: release, name })}
       </a>
     );
   }

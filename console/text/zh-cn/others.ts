@@ -30,6 +30,7 @@ export const others: Readonly<Record<string, string>> = {
   'showing the latest {n}': '显示最新 {n} 条',
   '{n} changes': '{n} 次变更',
   Users: '用户',
+  'Failed to load users and roles.': '加载用户和角色失败。',
   'The request failed.': '请求失败。',
   'The change may or may not have been applied.': '无法确定变更是否已生效。',
   'Waiting for the server. Closing this dialog does not cancel the change.':

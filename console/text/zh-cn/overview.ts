@@ -77,6 +77,7 @@ export const overview: Readonly<Record<string, string>> = {
   'Updated {files} on {hosts}; reload not confirmed': '已在 {hosts} 上更新 {files}；重新加载尚未确认',
   'Reloaded {files} on {hosts}': '已在 {hosts} 上重新加载 {files}',
   'Updated {files} on {hosts}': '已更新 {hosts} 上的 {files}',
+  'paused the rollouts of {name}': '暂停了 {name} 的滚动重启',
   'published release {n} of {name}': '发布了 {name} 的版本 {n}',
   'Recent activity': '最近操作',
   'Show automated changes': '显示自动变更',
