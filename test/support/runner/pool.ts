@@ -2,6 +2,7 @@
 import { fork, spawnSync } from 'node:child_process';
 import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer, type WorkerRequest } from 'vitest/node';
 import { Admission } from './admission.ts';
+import { MALLOC_TUNABLES } from './malloc-tunables.ts';
 
 const POOL_NAME = 'loopback';
 const LOOPBACK_UP_COMMAND = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up';
@@ -28,7 +29,7 @@ class LoopbackWorker extends ForksPoolWorker {
       _fork: fork(this.entrypoint, [], {
         execPath: 'unshare',
         execArgv: [...UNSHARE_ARGS, process.execPath, ...this.execArgv],
-        env: this.env,
+        env: { ...this.env, GLIBC_TUNABLES: MALLOC_TUNABLES },
         stdio: 'pipe',
         serialization: 'advanced',
       }),
