@@ -4,6 +4,7 @@ import { type RunnerTestCase, type RunnerTestFile, type RunnerTestSuite, TestRun
 import { readEnvInteger } from '../tier.ts';
 import { clearPendingAwaits, describePendingAwaits } from './pending.ts';
 import { RETRIED_FILES } from './retried-files.ts';
+import './signal-guard.ts';
 import './socket-guard.ts';
 import { setWatchdogActivity } from './watchdog.ts';
 
