@@ -127,7 +127,7 @@ describe('a member whose disk is full', { timeout: 4 * TIMEOUT_MS }, () => {
     await node.putUntil('NoSpace');
     await node.expectNoLostWrites();
     expect(await toResultCode(node.store.delete('k'))).toBe('ok');
-    expect(node.log.match(/no space left on/g)).toHaveLength(1);
+    await expect.poll(() => node.log.match(/no space left on/g)).toHaveLength(1);
     await expect.poll(async () => (await node.store.alarms()).length, { timeout: TIMEOUT_MS }).toBe(1);
     expect(await node.fetchReadiness()).toEqual({ status: 503, text: expect.stringContaining('[-]disk_space failed') });
     expect((await rosterctl(['--endpoints', node.endpoint, 'doctor'])).stdout).toMatch(/^Error: .*the disk is full/m);

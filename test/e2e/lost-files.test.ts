@@ -52,7 +52,7 @@ describe('a single member', () => {
     expect(await member.gone).toBe(1);
     expect(member.log).toContain('was removed, moved, or unmounted while it was in use');
     await member.start();
-    expect(member.log).toContain('No data was lost');
+    await expect.poll(() => member.log).toContain('No data was lost');
     await expectAllKeys(member);
     await createClient(member.endpoint).put('later', '1');
     await member.kill();

@@ -58,7 +58,7 @@ it('all readers detect a restore, even after the revision has passed its previou
   // The renderer gives B's agent time to re-register.
   await expect.poll(() => readers.addresses()).toEqual({ ...recordWithValue(all, [A, C]), renderer: [A, B, C] });
   expect(await readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(1);
-  expect(readers.programs.renderer.stderr).toContain('the store was restored or rebuilt');
+  await expect.poll(() => readers.programs.renderer.stderr).toContain('the store was restored or rebuilt');
 
   // Blocking queries with pre-restore indexes: one that the store has passed and one that it has not reached.
   for (const index of [3, 1_000]) {

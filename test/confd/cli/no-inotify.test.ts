@@ -63,8 +63,8 @@ it.skipIf(!canCreateUserNamespaces())(
       await writeService(2);
       await expect.poll(() => readFile(join(directory, 'out'), 'utf8'), pollOptions).toBe('second');
       await expect.poll(listPublished, pollOptions).toEqual(['10.0.0.1:2']);
-      for (const { stderr } of [renderer, agent])
-        expect(stderr.match(/inotify instance limit reached/g)).toHaveLength(1);
+      for (const program of [renderer, agent])
+        await expect.poll(() => program.stderr.match(/inotify instance limit reached/g), pollOptions).toHaveLength(1);
     } finally {
       for (const actor of [renderer, agent]) await actor.kill('SIGTERM');
       client.close();

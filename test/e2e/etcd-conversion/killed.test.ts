@@ -145,7 +145,7 @@ describe.skipIf(binary === undefined)('Roster on the data directory of a killed 
     expect(watched.problems).toEqual([]);
     const live = ledger.acknowledged.filter(({ key }) => key.startsWith('live/'));
     expect(live.filter(({ key, value, revision: at }) => watched.seen.get(at) !== `${key}=${value}`)).toEqual([]);
-    expect(roster.log).toContain(`preserved in ${join(etcd.dataDir, 'member.etcd')}`);
+    await expect.poll(() => roster.log).toContain(`preserved in ${join(etcd.dataDir, 'member.etcd')}`);
     expect(existsSync(join(etcd.dataDir, 'member.etcd', 'snap', 'db'))).toBe(true);
     stop.abort();
     await watching;

@@ -107,9 +107,11 @@ describe.skipIf(!hasOpenssl).concurrent('stored certificates', () => {
       await first.applied();
       expect(await first.ask('sha1.test')).toBe('web');
       await until(async () => expect((await handshake(first, 'good.test')).serialNumber).toBe(good.serial));
-      expect(first.log).toContain('clients do not support the curve secp256k1');
+      await until(async () => expect(first.log).toContain('clients do not support the curve secp256k1'));
       if (build.proxy === 'caddy')
-        expect(first.log).toContain('rejects the directory certificate for explicitcurve.test');
+        await until(async () =>
+          expect(first.log).toContain('rejects the directory certificate for explicitcurve.test'),
+        );
     },
   );
 

@@ -164,7 +164,7 @@ describe('--cors and --host-whitelist', () => {
       expect(body).toContain('etcd --host-whitelist "evil.example"');
     }
     expect((await getWithHost('good.example:2379', '/health')).status).toBe(200);
-    expect(server.log).toContain('"host":"evil.example"');
+    await expect.poll(() => server.log).toContain('"host":"evil.example"');
   });
 });
 

@@ -174,7 +174,7 @@ describe('three-member cluster', () => {
     writeSync(file, Buffer.from([0xff, 0xff, 0xff, 0xff]), 0, 4, 100);
     closeSync(file);
     await victim.start();
-    expect(victim.log).toContain('the write-ahead log is damaged and has been moved aside');
+    await expect.poll(() => victim.log).toContain('the write-ahead log is damaged and has been moved aside');
     expect(readdirSync(wal)).toContain(`${segment}.damaged-1`);
     await waitForConvergence();
     await other.kill();
@@ -279,7 +279,7 @@ describe('three-member cluster', () => {
     await expect
       .poll(() => fetchHealth(last!).catch(() => undefined), { timeout: 30_000 })
       .toMatchObject({ status: 503 });
-    expect(last!.log).toContain('waiting for a leader');
+    await expect.poll(() => last!.log).toContain('waiting for a leader');
     expect(await get(last!, 'left', true)).toBe('behind');
     expect(await last!.terminate()).toBe(0);
     cluster.members.splice(0, 3, last!);
@@ -288,7 +288,7 @@ describe('three-member cluster', () => {
   it('recovers from the last member with --force-new-cluster and ignores the flag on the next start', async () => {
     const [last] = cluster.members;
     await last!.start(['--force-new-cluster']);
-    expect(last!.log).toContain('FORCING A NEW CLUSTER');
+    await expect.poll(() => last!.log).toContain('FORCING A NEW CLUSTER');
     expect(await get(last!, 'left')).toBe('behind');
     expect(await listMembers(last!)).toHaveLength(1);
     await put(last!, 'on', 'its own');
@@ -296,7 +296,7 @@ describe('three-member cluster', () => {
     expect((await call(last!, 'cluster/member/add', { peerURLs: [peer], isLearner: true })).status).toBe(200);
     await last!.kill();
     await last!.start(['--force-new-cluster']);
-    expect(last!.log).toContain('ignoring --force-new-cluster');
+    await expect.poll(() => last!.log).toContain('ignoring --force-new-cluster');
     expect(await listMembers(last!)).toHaveLength(2);
     expect(await get(last!, 'on')).toBe('its own');
     await last!.kill();

@@ -33,7 +33,7 @@ it('etcdctl works through roster gateway start, which exits with status 0 on SIG
       run(etcdctl, ['--endpoints', address, ...args], { env: { ...process.env, ETCDCTL_API: '3' } });
     expect((await ctl('put', 'a', 'b')).stdout).toBe('OK\n');
     expect((await ctl('get', 'a')).stdout).toBe('a\nb\n');
-    expect(stderr).toContain(`"endpoint":"127.0.0.1:${deadPort}","reason":"connect ECONNREFUSED`);
+    await expect.poll(() => stderr).toContain(`"endpoint":"127.0.0.1:${deadPort}","reason":"connect ECONNREFUSED`);
     child.kill('SIGTERM');
     expect(await exited).toBe(0);
   } finally {
