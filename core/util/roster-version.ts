@@ -1,2 +1,2 @@
 /** The Roster version. A test checks that it matches package.json. */
-export const ROSTER_VERSION = '0.5.0';
+export const ROSTER_VERSION = '0.6.0';

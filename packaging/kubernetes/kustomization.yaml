@@ -6,4 +6,4 @@ resources:
 images:
   - name: roster
     newName: registry.example.org/roster
-    newTag: 0.5.0
+    newTag: 0.6.0

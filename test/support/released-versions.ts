@@ -6,6 +6,7 @@ export const RELEASED_COMMITS = {
   '0.2.0': '799d9692',
   '0.3.0': '0057cb10',
   '0.4.0': '1f54f97d',
+  '0.5.0': 'a3406ab3',
 } as const;
 
 /** `version` is the version that the build reports. */
@@ -14,3 +15,6 @@ export const RELEASED_VERSIONS = Object.entries<string>(RELEASED_COMMITS).map(([
   version: name.split('-')[0]!,
   commit,
 }));
+
+/** Rolling upgrades, downgrades and the recorded interfaces start from this version. Older ones only wrote data. */
+export const LAST_RELEASED = RELEASED_VERSIONS.at(-1)!;

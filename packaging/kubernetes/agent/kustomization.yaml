@@ -7,7 +7,7 @@ resources:
 images:
   - name: roster
     newName: registry.example.org/roster
-    newTag: 0.5.0
+    newTag: 0.6.0
 configMapGenerator:
   - name: roster-agent
     literals:
