@@ -1,8 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
-import { defineConfig } from 'vitest/config';
-import { SLOW_FILES_MAX } from './test/support/runner/admission.ts';
+import { defineConfig, type TestProjectConfiguration } from 'vitest/config';
 import { HEAP_FLAGS, SLOW_HEAP_FLAGS } from './test/support/runner/heap-flags.ts';
 import { NATIVE_SOURCES } from './test/support/runner/native-sources.ts';
 import { fastPool, slowPool } from './test/support/runner/pool.ts';
@@ -31,10 +30,28 @@ const soakPart = process.env.ROSTER_SOAK_PART;
 const selectedTests = selectPart(listTests(), soakPart);
 const selectAmong = (files: readonly string[]) => files.filter((file) => selectedTests.includes(file));
 const cores = availableParallelism();
+const isSimulation = (file: string) => file.startsWith('test/simulation/');
 const buildTimeouts = (testMs: number, waitMs: number) => ({
   testTimeout: testMs,
   hookTimeout: testMs,
   expect: { poll: { timeout: waitMs } },
+});
+
+const defineSlowProject = (
+  name: string,
+  files: readonly string[],
+  { groupOrder, maxWorkers }: { groupOrder: number; maxWorkers: number },
+): TestProjectConfiguration => ({
+  extends: true,
+  test: {
+    name,
+    include: selectAmong(files),
+    pool: slowPool,
+    execArgv: SLOW_HEAP_FLAGS,
+    maxWorkers,
+    sequence: { groupOrder },
+    ...buildTimeouts(TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS),
+  },
 });
 
 export default defineConfig({
@@ -55,18 +72,14 @@ export default defineConfig({
           ...byTier({ ci: buildTimeouts(60_000, 45_000), soak: buildTimeouts(1_800_000, 450_000) }),
         },
       },
-      {
-        extends: true,
-        test: {
-          name: 'slow',
-          include: selectAmong(slowTests),
-          pool: slowPool,
-          execArgv: SLOW_HEAP_FLAGS,
-          maxWorkers: SLOW_FILES_MAX,
-          sequence: { groupOrder: 1 },
-          ...buildTimeouts(TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS),
-        },
-      },
+      // The simulators use every core, so no test that runs in real time may run beside them.
+      defineSlowProject('simulation', slowTests.filter(isSimulation), { groupOrder: 1, maxWorkers: cores }),
+      // These files spend more than half of their time waiting, so two per core leave the cores some room.
+      defineSlowProject(
+        'slow',
+        slowTests.filter((file) => !isSimulation(file)),
+        { groupOrder: 2, maxWorkers: Math.min(2 * cores, 8) },
+      ),
     ],
     // A part may have only fast tests or only slow tests.
     passWithNoTests: Boolean(soakPart),

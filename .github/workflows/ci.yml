@@ -27,7 +27,7 @@ jobs:
     name: ${{ matrix.part && format('soak ({0})', matrix.part) || 'test' }}
     needs: plan
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.part && 120 || 60 }}
+    timeout-minutes: ${{ matrix.part && 120 || 75 }}
     strategy:
       fail-fast: false
       matrix:

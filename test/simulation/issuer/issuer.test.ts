@@ -8,7 +8,7 @@ import { applyPatch } from '../cluster/patch-loader.ts';
 import { BUGS } from './bugs.ts';
 
 /** The soak tier runs two batches at a time. */
-const BATCHES = byTier({ ci: [{ from: 1, seeds: 3 }], soak: [1, 1_001].map((from) => ({ from, seeds: 1_000 })) });
+const BATCHES = byTier({ ci: [{ from: 1, seeds: 25 }], soak: [1, 1_001].map((from) => ({ from, seeds: 1_000 })) });
 
 let simulator: CompiledSimulator;
 

@@ -13,8 +13,6 @@ import { applyPatch } from '../cluster/patch-loader.ts';
 import { BUGS } from './bugs.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-/** With one worker, the soak tier's outage seeds alone take most of an hour. */
-const WORKERS = byTier({ ci: 1, soak: availableParallelism() });
 
 let buildDir: string;
 
@@ -32,7 +30,7 @@ afterAll(() => rm(buildDir, { recursive: true, force: true }));
 function simulate(...args: string[]): Promise<{ code: unknown; output: string }> {
   const main = join(buildDir, 'test', 'simulation', 'outages', 'main.js');
   return new Promise((resolve) => {
-    execFile(process.execPath, [main, '--workers', String(WORKERS), ...args], (error, stdout, stderr) =>
+    execFile(process.execPath, [main, '--workers', String(availableParallelism()), ...args], (error, stdout, stderr) =>
       resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
     );
   });
@@ -40,18 +38,18 @@ function simulate(...args: string[]): Promise<{ code: unknown; output: string }>
 
 describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_000 }) }, () => {
   it('finds no violations in the first outage seeds', async () => {
-    const seeds = byTier({ ci: 1, soak: 300 });
+    const seeds = byTier({ ci: 25, soak: 300 });
     expect(await simulate('--seeds', String(seeds))).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
   it('finds no violations in the first rollout seeds', async () => {
-    const seeds = byTier({ ci: 2, soak: 1_000 });
+    const seeds = byTier({ ci: 25, soak: 1_000 });
     const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
   it('finds no violations in the first reload seeds', async () => {
-    const seeds = byTier({ ci: 4, soak: 1_000 });
+    const seeds = byTier({ ci: 25, soak: 1_000 });
     const result = await simulate('--scenario', 'reloads', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });

@@ -1,7 +1,6 @@
 /** Starts each test process in its own network namespace, which has only a loopback interface. */
 import { fork, spawnSync } from 'node:child_process';
-import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer, type WorkerRequest } from 'vitest/node';
-import { Admission } from './admission.ts';
+import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from 'vitest/node';
 import { MALLOC_TUNABLES } from './malloc-tunables.ts';
 
 const POOL_NAME = 'loopback';
@@ -38,32 +37,6 @@ class LoopbackWorker extends ForksPoolWorker {
   }
 }
 
-/** Returns a worker class that runs each file only once it is admitted. */
-function withAdmission(Worker: typeof ForksPoolWorker): typeof ForksPoolWorker {
-  const admission = new Admission();
-  return class extends Worker {
-    override readonly name = POOL_NAME;
-    #leave: (() => void) | undefined;
-
-    override async start(): Promise<void> {
-      await super.start();
-      this.on('exit', () => this.#release());
-    }
-
-    override send(message: WorkerRequest): void {
-      // Vitest sends the next file, or stops the worker, as soon as a file has ended.
-      if (message.type === 'run' || message.type === 'stop') this.#release();
-      if (message.type === 'run') this.#leave = admission.enter(() => super.send(message));
-      else super.send(message);
-    }
-
-    #release(): void {
-      this.#leave?.();
-      this.#leave = undefined;
-    }
-  };
-}
-
 class UnavailableWorker extends ForksPoolWorker {
   override start(): Promise<void> {
     return Promise.reject(
@@ -89,5 +62,5 @@ export const fastPool = hasNamespaces ? createPool(LoopbackWorker) : 'forks';
 
 /** Pool for tests that spawn other processes, which only a namespace can confine. */
 export const slowPool = createPool(
-  hasNamespaces || isHostAllowed ? withAdmission(hasNamespaces ? LoopbackWorker : ForksPoolWorker) : UnavailableWorker,
+  hasNamespaces ? LoopbackWorker : isHostAllowed ? ForksPoolWorker : UnavailableWorker,
 );
