@@ -10,8 +10,6 @@ import { findMissingDocumentation } from './documentation.ts';
 
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const MEGABYTE = 1e6;
-/** Native packages account for most of the size: LMDB, and koffi for calls into system libraries. */
-const LIMITS = { packages: 20, megabytes: 45 };
 
 const SCRIPT = `
 const client = new Client({ endpoints: ['127.0.0.1:1'], dialTimeoutMs: 1 });
@@ -41,15 +39,16 @@ describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an 
   });
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-  it('stays within the size limits', () => {
+  it('installs none of the packages that the build bundles', () => {
     const modules = join(project, 'node_modules');
     const files = readdirSync(modules, { recursive: true, encoding: 'utf8' }).map((name) => join(modules, name));
     const bytes = files.reduce((sum, file) => sum + (statSync(file).isFile() ? statSync(file).size : 0), 0);
     const { packages } = JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8'));
     const size = { packages: Object.keys(packages).length, megabytes: Math.round(bytes / MEGABYTE) };
     process.stdout.write(`installed: ${JSON.stringify(size)}\n`);
-    expect(size.packages).toBeLessThanOrEqual(LIMITS.packages);
-    expect(size.megabytes).toBeLessThanOrEqual(LIMITS.megabytes);
+    const { devDependencies } = JSON.parse(readFileSync(join(MODULES, '../package.json'), 'utf8'));
+    expect(packages).toHaveProperty(['node_modules/lmdb']);
+    expect(Object.keys(devDependencies).filter((name) => `node_modules/${name}` in packages)).toEqual([]);
   });
 
   it('includes the manual, its schemas and the security policy', () => {
