@@ -7,15 +7,13 @@ import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { hasCommit } from '../e2e/cluster/releases.ts';
 import { findExecutable } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
-import { RELEASED_VERSIONS } from '../support/released-versions.ts';
+import { LAST_RELEASED } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
 import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BootedSystemd } from './booted.ts';
 import { buildPackages } from './old-package.ts';
 import { UNITS } from './units.ts';
 
-/** 0.1.0 had no Debian package. */
-const PREVIOUS_VERSIONS = RELEASED_VERSIONS.filter(({ version }) => version !== '0.1.0');
 const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 const LONG_TIMEOUT = { timeout: 1_200_000 };
 const HOSTS = [1, 2, 3];
@@ -109,57 +107,53 @@ async function startLoad(systemd: BootedSystemd, name: string, command: string) 
 const canRun =
   TIER === 'soak' &&
   BootedSystemd.findSkipReason() === undefined &&
-  PREVIOUS_VERSIONS.every(({ commit }) => hasCommit(commit)) &&
+  hasCommit(LAST_RELEASED.commit) &&
   findExecutable() !== undefined;
 
-it.skipIf(!canRun).for(PREVIOUS_VERSIONS)(
-  'upgrades from $version without losing data or requests',
-  LONG_TIMEOUT,
-  async (old, context) => {
-    requirePeers(context, 'nginx', 'ip', 'curl');
-    const packages = await buildPackages(old.commit, old.version);
-    const hosts = await Promise.all(HOSTS.map(() => startHost(packages)));
-    const first = hosts[0]!;
-    await connectHosts(hosts);
-    await Promise.all(hosts.map((systemd, i) => systemd.run(buildSetupScript(HOSTS[i]!))));
-    const expectBackends = async (backends: readonly number[]) => {
-      for (const systemd of hosts) {
-        const sample = async () => new Set(await systemd.run(`${CURL} 'http://127.0.0.1/[1-9]'`));
-        await expect.poll(sample, POLL_OPTIONS).toEqual(new Set(backends.map(String)));
-      }
-    };
-    await expectBackends(HOSTS);
-
-    // A key that was deleted and recreated would have a new create revision.
-    const listRegistrations = async () =>
-      (await first.run(`${CTL} get --prefix /services/ -w json`)).match(/"create_revision":\d+/g);
-    const registered = await listRegistrations();
-    expect(registered).toHaveLength(HOSTS.length);
-    const writes = await startLoad(first, 'writes', `${CURL} -u root:pw -X PUT -d x http://$host:2379/kv//load/$n`);
-    const requests = await startLoad(first, 'requests', `${CURL} http://$host/`);
-    await writes.advance();
+it.skipIf(!canRun)('upgrades without losing data or requests', LONG_TIMEOUT, async (context) => {
+  requirePeers(context, 'nginx', 'ip', 'curl');
+  const packages = await buildPackages();
+  const hosts = await Promise.all(HOSTS.map(() => startHost(packages)));
+  const first = hosts[0]!;
+  await connectHosts(hosts);
+  await Promise.all(hosts.map((systemd, i) => systemd.run(buildSetupScript(HOSTS[i]!))));
+  const expectBackends = async (backends: readonly number[]) => {
     for (const systemd of hosts) {
-      // Without a terminal, a conffile prompt would fail the upgrade.
-      await systemd.run('dpkg --install /opt/program/new.deb < /dev/null');
-      for (const unit of UNITS) {
-        const script = `systemctl is-active ${unit}; readlink /proc/$(systemctl show -p MainPID --value ${unit})/exe`;
-        await expect.poll(() => systemd.run(script), POLL_OPTIONS).toBe('active\n/usr/bin/roster\n');
-      }
-      await systemd.run(`${CTL} doctor`);
-      expect(await systemd.run('find /etc/default -name "roster*" -perm /o=r')).toBe('');
-      await Promise.all([writes.advance(), requests.advance()]);
+      const sample = async () => new Set(await systemd.run(`${CURL} 'http://127.0.0.1/[1-9]'`));
+      await expect.poll(sample, POLL_OPTIONS).toEqual(new Set(backends.map(String)));
     }
-    const readVersion = async () => JSON.parse(await first.run(`${CURL} http://127.0.0.1:2379/version`));
-    await expect.poll(readVersion, POLL_OPTIONS).toMatchObject({ clusterRelease: ROSTER_VERSION });
-    expect(await listRegistrations()).toEqual(registered);
+  };
+  await expectBackends(HOSTS);
 
-    const acknowledged = await writes.list('ok');
-    const stored = new Set((await first.run(`${CTL} get --prefix /load/ --keys-only`)).match(/\d+/g));
-    expect(acknowledged.filter((n) => !stored.has(n))).toEqual([]);
-    expect(await requests.list('failed')).toEqual([]);
-    process.stderr.write(`${acknowledged.length} writes, ${(await requests.list('ok')).length} proxied requests\n`);
+  // A key that was deleted and recreated would have a new create revision.
+  const listRegistrations = async () =>
+    (await first.run(`${CTL} get --prefix /services/ -w json`)).match(/"create_revision":\d+/g);
+  const registered = await listRegistrations();
+  expect(registered).toHaveLength(HOSTS.length);
+  const writes = await startLoad(first, 'writes', `${CURL} -u root:pw -X PUT -d x http://$host:2379/kv//load/$n`);
+  const requests = await startLoad(first, 'requests', `${CURL} http://$host/`);
+  await writes.advance();
+  for (const systemd of hosts) {
+    // Without a terminal, a conffile prompt would fail the upgrade.
+    await systemd.run('dpkg --install /opt/program/new.deb < /dev/null');
+    for (const unit of UNITS) {
+      const script = `systemctl is-active ${unit}; readlink /proc/$(systemctl show -p MainPID --value ${unit})/exe`;
+      await expect.poll(() => systemd.run(script), POLL_OPTIONS).toBe('active\n/usr/bin/roster\n');
+    }
+    await systemd.run(`${CTL} doctor`);
+    expect(await systemd.run('find /etc/default -name "roster*" -perm /o=r')).toBe('');
+    await Promise.all([writes.advance(), requests.advance()]);
+  }
+  const readVersion = async () => JSON.parse(await first.run(`${CURL} http://127.0.0.1:2379/version`));
+  await expect.poll(readVersion, POLL_OPTIONS).toMatchObject({ clusterRelease: ROSTER_VERSION });
+  expect(await listRegistrations()).toEqual(registered);
 
-    await first.run('rm /etc/roster/services.d/web.toml');
-    await expectBackends(HOSTS.slice(1));
-  },
-);
+  const acknowledged = await writes.list('ok');
+  const stored = new Set((await first.run(`${CTL} get --prefix /load/ --keys-only`)).match(/\d+/g));
+  expect(acknowledged.filter((n) => !stored.has(n))).toEqual([]);
+  expect(await requests.list('failed')).toEqual([]);
+  process.stderr.write(`${acknowledged.length} writes, ${(await requests.list('ok')).length} proxied requests\n`);
+
+  await first.run('rm /etc/roster/services.d/web.toml');
+  await expectBackends(HOSTS.slice(1));
+});

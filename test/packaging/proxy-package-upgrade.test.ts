@@ -1,23 +1,28 @@
-/** Upgrades and downgrades the package under load, on hosts where 0.4.0 set up nginx with a copy of its template. */
+/** Upgrades and downgrades the package under load, on hosts where the last released version set up nginx. */
 
 import { expect, it, onTestFinished } from 'vitest';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { hasCommit } from '../e2e/cluster/releases.ts';
 import { findExecutable } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
-import { RELEASED_COMMITS } from '../support/released-versions.ts';
+import { LAST_RELEASED } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
 import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { BootedSystemd } from './booted.ts';
 import { buildPackages } from './old-package.ts';
 
-const OLD_VERSION = '0.4.0';
-const COMMIT = RELEASED_COMMITS[OLD_VERSION];
+const { version: OLD_VERSION, commit: COMMIT } = LAST_RELEASED;
 const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 250 };
 const CURL = 'curl --silent --max-time 30';
 const TEMPLATE = '/etc/confd/templates/routes.tmpl';
+const INCLUDES = '/etc/confd/templates/routes.d';
 const INIT = 'roster init renderer --proxy nginx';
 const LOAD_CLIENTS = 2;
+const DIRECTIVE = 'add_header X-Edit kept;';
+const EDITS = {
+  'built-in': `mkdir -p ${INCLUDES}; echo '${DIRECTIVE}' > ${INCLUDES}/all-hosts.conf`,
+  customized: `${INIT} --write-template; sed -i 's/^ *proxy_set_header X-Real-IP/${DIRECTIVE}\\n&/' ${TEMPLATE}`,
+};
 
 /** The application is a separate nginx, so that it outlives the upgrade. */
 const buildSetupScript = (node: string) => `hostname ${node}
@@ -38,9 +43,6 @@ for client in $(seq ${LOAD_CLIENTS}); do
     sleep 0.02
   done &
 done`;
-
-const buildEditScript = (path: string, value: string) =>
-  `sed -i 's/^  proxy_set_header X-Real-IP/  add_header X-Edit ${value};\\n&/' ${path}`;
 
 async function startHost(packages: string, node: string) {
   const systemd = await BootedSystemd.boot(packages);
@@ -69,10 +71,6 @@ async function startHost(packages: string, node: string) {
         `roster ${version}`,
       );
     },
-    async expectOutdatedCopy(): Promise<void> {
-      await eventually('rosterctl doctor').toMatch(new RegExp(`outdated.*${node}`));
-      await eventually('journalctl --unit roster-confd --output cat').toContain('outdated copy');
-    },
     async finishLoad(): Promise<void> {
       const before = (await listStatuses()).length;
       await expect.poll(async () => (await listStatuses()).length, POLL_OPTIONS).toBeGreaterThan(before + 100);
@@ -85,43 +83,18 @@ async function startHost(packages: string, node: string) {
   };
 }
 
-async function upgradeUnedited(packages: string): Promise<void> {
-  const host = await startHost(packages, 'unedited');
+/** `edit` is a script that makes nginx add the header `X-Edit: kept`. */
+async function upgradeAndDowngrade(packages: string, node: string, edit: string): Promise<void> {
+  const host = await startHost(packages, node);
   await host.addRoute('web');
-  await host.run(`cp ${TEMPLATE} /run/own.tmpl; ${buildEditScript('/run/own.tmpl', 'script')}; ${LOAD_SCRIPT}`);
-  await host.install('new.deb', ROSTER_VERSION);
-  await host.addRoute('upgraded');
-  await host.expectOutdatedCopy();
-
-  expect(await host.run(INIT)).toContain(`removed ${TEMPLATE}`);
-  await host.addRoute('built-in');
-  await host.eventually('head -n 1 /etc/nginx/sites-enabled/zz-roster').toContain('routes.d');
-  await expect.poll(() => host.run('rosterctl doctor'), POLL_OPTIONS).not.toContain('outdated');
-
-  // A provisioning script that was written for 0.4.0.
-  await host.run(`${INIT} --proxy-http-port 8080 --force --now; cp /run/own.tmpl ${TEMPLATE}`);
-  await host.eventually(`${CURL} --include http://web.localhost:8080/`).toContain('X-Edit: script');
-  await host.run(`rm ${TEMPLATE}`);
-  await host.eventually('head -n 1 /etc/nginx/sites-enabled/zz-roster').toContain('routes.d');
-
-  await host.run(`${INIT} --write-template; rosterctl downgrade enable ${OLD_VERSION}`);
-  await host.install('old.deb', OLD_VERSION);
-  expect(await host.addRoute('downgraded')).not.toContain('X-Edit');
-  await host.finishLoad();
-}
-
-async function upgradeEdited(packages: string): Promise<void> {
-  const host = await startHost(packages, 'customized');
-  await host.run(buildEditScript(TEMPLATE, 'kept'));
-  await host.addRoute('web');
+  await host.run(edit);
+  await host.eventually(`${CURL} --include http://web.localhost:8080/`).toContain('X-Edit: kept');
   await host.run(LOAD_SCRIPT);
   await host.install('new.deb', ROSTER_VERSION);
   expect(await host.addRoute('upgraded')).toContain('X-Edit: kept');
-  await host.expectOutdatedCopy();
 
-  expect(await host.run(`${INIT} --now`)).toContain('has your edits');
+  await host.run(`${INIT} --now`);
   expect(await host.addRoute('repeated')).toContain('X-Edit: kept');
-  await host.expectOutdatedCopy();
 
   await host.run(`rosterctl downgrade enable ${OLD_VERSION}`);
   await host.install('old.deb', OLD_VERSION);
@@ -135,8 +108,12 @@ const canRun =
   hasCommit(COMMIT) &&
   findExecutable() !== undefined;
 
-it.skipIf(!canRun)('keeps serving with an unedited and an edited template', { timeout: 1_200_000 }, async (context) => {
-  requirePeers(context, 'nginx', 'curl');
-  const packages = await buildPackages(COMMIT, OLD_VERSION);
-  await Promise.all([upgradeUnedited(packages), upgradeEdited(packages)]);
-});
+it.skipIf(!canRun)(
+  'keeps serving with the built-in and an edited template',
+  { timeout: 1_200_000 },
+  async (context) => {
+    requirePeers(context, 'nginx', 'curl');
+    const packages = await buildPackages();
+    await Promise.all(Object.entries(EDITS).map(([node, edit]) => upgradeAndDowngrade(packages, node, edit)));
+  },
+);

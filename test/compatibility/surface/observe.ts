@@ -5,6 +5,5 @@ import { observeExports } from './observers/exports.ts';
 
 /** Lists the exports, commands, flags, routes and metrics of the built checkout in the directory `build`. */
 export async function observeSurface(build: string, run: Run = createRunner(build)): Promise<string[]> {
-  const commands = await observeCommands(run);
-  return [...commands, ...observeExports(build), ...(await observeDaemons(build, commands))];
+  return [...(await observeCommands(run)), ...observeExports(build), ...(await observeDaemons(build))];
 }

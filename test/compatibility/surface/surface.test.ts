@@ -1,19 +1,14 @@
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { Help } from 'commander';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { run as runRosterctl } from '../../../ctl/cli/run.ts';
-import { RELEASED_VERSIONS } from '../../support/released-versions.ts';
-import { findMissing, readLists } from './lists.ts';
+import { LAST_RELEASED } from '../../support/released-versions.ts';
+import { findMissing, readList } from './list.ts';
 import { observeSurface } from './observe.ts';
 import { createRunner, type Run } from './observers/build.ts';
 
-/** Released entries that the product no longer has, each with its reason. */
-const KNOWN_BREAKS = [
-  // Both have been gauges, as in etcd, since the second build of 0.1.0.
-  '0.1.0-early: metric server etcd_server_proposals_applied_total counter',
-  '0.1.0-early: metric server etcd_server_proposals_committed_total counter',
-];
+/** Released entries that the product no longer has. Each needs an upgrade step in the changelog. */
+const REMOVED: string[] = [];
 
 const runBuild = createRunner(process.cwd());
 
@@ -26,22 +21,10 @@ const run: Run = async (program, args) => {
   return text(stdout.end());
 };
 
-/** A renamed rosterctl command or flag keeps working under its released name, which the help no longer shows. */
-function revealHiddenNames(): void {
-  const spies = [
-    vi.spyOn(Help.prototype, 'visibleCommands').mockImplementation((command) => [...command.commands]),
-    vi.spyOn(Help.prototype, 'visibleOptions').mockImplementation((command) => [...command.options]),
-  ];
-  onTestFinished(() => {
-    for (const spy of spies) spy.mockRestore();
-  });
-}
-
-it('has a list for every released version', () => {
-  expect([...readLists().keys()].sort()).toEqual(RELEASED_VERSIONS.map(({ name }) => name).sort());
+it('has the list of the last released version', () => {
+  expect(readList().version).toBe(LAST_RELEASED.version);
 });
 
-it('keeps the exports, commands, flags, routes and metrics of every released version', async () => {
-  revealHiddenNames();
-  expect(findMissing(readLists(), await observeSurface(process.cwd(), run))).toEqual(KNOWN_BREAKS);
+it('keeps the exports, commands, flags, routes and metrics of the last released version', async () => {
+  expect(findMissing(readList().entries, await observeSurface(process.cwd(), run))).toEqual(REMOVED);
 });

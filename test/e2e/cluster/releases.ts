@@ -62,7 +62,7 @@ function compile(commit: string, dir: string): void {
     cwd: dir,
     timeout: BUILD_TIMEOUT_MS,
   });
-  // Since 0.2.0, worker threads exist only as bundles.
+  // Worker threads exist only as bundles, except in the first commits.
   const bundle = join(dir, 'packaging/bundle.mjs');
   if (existsSync(bundle)) execFileSync(process.execPath, [bundle], { cwd: dir, timeout: BUILD_TIMEOUT_MS });
 }

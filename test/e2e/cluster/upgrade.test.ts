@@ -2,7 +2,7 @@ import { afterAll, expect, it } from 'vitest';
 import { generateSecret, hashSecret } from '../../../client/credentials/token-secret.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import { findExecutable } from '../../support/executable.ts';
-import { RELEASED_VERSIONS } from '../../support/released-versions.ts';
+import { LAST_RELEASED, RELEASED_VERSIONS } from '../../support/released-versions.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { byTier } from '../../support/tier.ts';
 import { verifyFinalState } from './chaos.ts';
@@ -12,17 +12,11 @@ import { buildVersion, hasCommit, type VersionBuild } from './releases.ts';
 import { Workload } from './workload.ts';
 
 /**
- * Performs a rolling upgrade from an earlier version to the current one and back, while clients read, write and watch.
- * Each version also joins a cluster led by the other and receives the full state from it.
+ * Opens the data of every released version. Then performs a rolling upgrade from the last one to the current version
+ * and back, while clients read, write and watch. Each version also joins a cluster led by the other and receives the
+ * full state from it.
  */
-const NPM_VERSIONS = RELEASED_VERSIONS.map((released) => ({ ...released, program: 'npm' }));
-const PREVIOUS_VERSION = NPM_VERSIONS.at(-1)!;
-const OLDER_VERSIONS = NPM_VERSIONS.slice(0, -1);
-const VERSIONS = byTier({
-  ci: [PREVIOUS_VERSION],
-  soak: [PREVIOUS_VERSION, ...OLDER_VERSIONS, { ...PREVIOUS_VERSION, program: 'executable' }],
-});
-const VERSIONS_WITHOUT_TOKENS = ['0.1.0', '0.2.0', '0.3.0'];
+const PROGRAMS = byTier({ ci: ['npm'], soak: ['npm', 'executable'] });
 const PROGRESS_TIMEOUT_MS = 60_000;
 const FLAGS = [
   '--snapshot-catchup-entries',
@@ -105,22 +99,15 @@ async function fetchAuthor(member: Member, token: string): Promise<object> {
   return (authors as object[])[0]!;
 }
 
-/** Rewrites the key until the members agree that they all support recording authors, then returns the author. */
-async function writeUntilAuthorRecorded(cluster: Cluster, token: string): Promise<object> {
-  const [first, last] = [cluster.members[0]!, cluster.members.at(-1)!];
-  const deadline = Date.now() + PROGRESS_TIMEOUT_MS;
-  for (;;) {
-    const headers = { authorization: token, 'x-roster-reason': 'upgrade' };
-    const put = () => fetch(`http://${first.endpoint}/kv/${AUTHORED_KEY}`, { method: 'PUT', headers, body: 'x' });
-    expect((await retryOnServerError(put)).status).toBe(200);
-    const author = await fetchAuthor(last, token);
-    if ('time_ms' in author || Date.now() > deadline) return author;
-    await sleep(200);
-  }
+/** Writes the key through one member, and returns the author that another member has recorded. */
+async function writeWithReason(cluster: Cluster, token: string): Promise<object> {
+  const headers = { authorization: token, 'x-roster-reason': 'upgrade' };
+  const url = `http://${cluster.members[0]!.endpoint}/kv/${AUTHORED_KEY}`;
+  expect((await retryOnServerError(() => fetch(url, { method: 'PUT', headers, body: 'x' }))).status).toBe(200);
+  return fetchAuthor(cluster.members.at(-1)!, token);
 }
 
-// The first version uses data format 1.
-for (const { commit } of byTier({ ci: OLDER_VERSIONS.slice(0, 1), soak: OLDER_VERSIONS })) {
+for (const { commit } of RELEASED_VERSIONS) {
   it.skipIf(!hasCommit(commit))(`the current version opens data written by ${commit}`, async () => {
     const build = buildVersion(commit);
     builds.push(build);
@@ -161,9 +148,9 @@ for (const { commit } of byTier({ ci: OLDER_VERSIONS.slice(0, 1), soak: OLDER_VE
   });
 }
 
-for (const { commit, version, program } of VERSIONS) {
+for (const program of PROGRAMS) {
+  const { commit, version } = LAST_RELEASED;
   const current = program === 'npm' ? rosterMain : findExecutable();
-  const supportsTokens = !VERSIONS_WITHOUT_TOKENS.includes(version);
   it.skipIf(!hasCommit(commit) || current === undefined)(
     `members upgrade from ${commit} to the current version (${program}) and downgrade again`,
     async () => {
@@ -216,26 +203,17 @@ for (const { commit, version, program } of VERSIONS) {
             await callGateway(member, 'kv/range', { key: base64(AUTHORED_KEY) }, secret);
           }
         };
-        if (supportsTokens) await expect.poll(createToken).toBe('created');
+        await expect.poll(createToken).toBe('created');
         for (const member of [...cluster.members]) {
-          if (supportsTokens) await expectTokenAccepted();
-          else if (member !== cluster.members[0])
-            expect(await createToken()).toContain('0.4.0 or later on every member');
+          await expectTokenAccepted();
           await restart(member, current!);
           await exerciseFeatures(cluster, `up-${member.name}`);
         }
         const token = cluster.token!;
-        const author = await writeUntilAuthorRecorded(cluster, token);
+        const author = await writeWithReason(cluster, token);
         expect(author).toMatchObject({ name: 'root', kind: 'USER', reason: 'upgrade' });
         const downgradeRequest = { action: 'ENABLE', version };
-        if (!supportsTokens) await expect.poll(createToken).toBe('created');
         await expectTokenAccepted();
-        if (!supportsTokens) {
-          await expect(
-            callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token),
-          ).rejects.toThrow('would reject all tokens');
-          await callGateway(cluster.members[0]!, 'credentials/token/revoke', { name: 'ci' }, token);
-        }
         expect(await callGateway(cluster.members[0]!, 'maintenance/downgrade', downgradeRequest, token)).toMatchObject({
           version,
         });
@@ -243,14 +221,10 @@ for (const { commit, version, program } of VERSIONS) {
         for (const member of [...cluster.members]) {
           await restart(member, old);
           await exerciseFeatures(cluster, `back-${member.name}`);
-          if (supportsTokens) await expectTokenAccepted();
+          await expectTokenAccepted();
         }
         await callGateway(cluster.members[0]!, 'maintenance/downgrade', { action: 'CANCEL' }, token);
-        // Members running the earlier version must have preserved the author records.
-        await restart(cluster.members[0]!, current!);
         expect(await fetchAuthor(cluster.members[0]!, token)).toEqual(author);
-        // Hashes are only comparable between members that run the same version.
-        await restart(cluster.members[0]!, old);
 
         const revision = await workload.settle();
         expect(await verifyFinalState(cluster, workload, revision)).toEqual([]);

@@ -52,7 +52,7 @@ export function parseFlags(help: string): string[] {
 
 /** Returns the name and aliases of each subcommand that has its own help. */
 function parseSubcommands(command: string, help: string): string[][] {
-  // The top-level help of roster has no Commands heading, and neither has that of rosterctl since 0.5.0.
+  // The top-level help has no Commands heading.
   const isTopLevel = command === 'roster' || command === 'rosterctl';
   const section = /^Commands:\n(.*?)(?:\n\n|$(?!\n))/ms.exec(help)?.[1] ?? (isTopLevel ? help : '');
   return [...section.matchAll(/^ {2}([a-z][\w|-]*)/gm)]

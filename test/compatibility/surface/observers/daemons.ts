@@ -23,9 +23,8 @@ const FILES = {
   'confd/templates/app.tmpl': '{{getv "/app/port"}}\n',
 };
 
-/** `commands` is the version's own list of commands and flags, which decides what to start and how. */
-export async function observeDaemons(build: string, commands: readonly string[]): Promise<string[]> {
-  const daemons = new Daemons(build, commands);
+export async function observeDaemons(build: string): Promise<string[]> {
+  const daemons = new Daemons(build);
   try {
     const member = await startMember(daemons);
     await createRunner(build)('rosterctl', ['--endpoints', member, 'put', '/app/port', '8080']);
@@ -70,7 +69,6 @@ async function observeProxy(daemons: Daemons, member: string): Promise<string[]>
 }
 
 async function observeAgent(daemons: Daemons, member: string): Promise<string[]> {
-  if (!daemons.hasFlag('registrator', '--listen')) return [];
   const [listen, api] = [await findAddress(), await findAddress()];
   await daemons.start(['registrator'], `${api}/ready`, {
     '--endpoints': member,
@@ -93,7 +91,6 @@ async function observeAgent(daemons: Daemons, member: string): Promise<string[]>
 }
 
 async function observeRenderer(daemons: Daemons, member: string): Promise<string[]> {
-  if (!daemons.hasFlag('confd', '--listen')) return [];
   const listen = await findAddress();
   await daemons.start(['confd'], `${listen}/ready`, {
     '--endpoints': member,
@@ -110,27 +107,23 @@ async function findAddress(): Promise<string> {
 
 class Daemons {
   readonly #build: string;
-  readonly #commands: readonly string[];
   readonly #directory = mkdtempSync(join(tmpdir(), 'roster-surface-'));
   readonly #stops: (() => Promise<void>)[] = [];
 
-  constructor(build: string, commands: readonly string[]) {
+  constructor(build: string) {
     this.#build = build;
-    this.#commands = commands;
     for (const [path, text] of Object.entries(FILES)) {
       mkdirSync(dirname(join(this.#directory, path)), { recursive: true });
       writeFileSync(join(this.#directory, path), text);
     }
   }
 
-  hasFlag(command: string, flag: string): boolean {
-    return this.#commands.some((entry) => entry.replace(/ VALUE$/, '') === `flag roster ${command} ${flag}`);
-  }
-
-  /** Omits the flags that this version lacks. Resolves once a request for `readyUrl` succeeds. */
+  /** Resolves once a request for `readyUrl` succeeds. */
   async start(words: [string, ...string[]], readyUrl: string, flags: Record<string, string | true>): Promise<void> {
-    const supported = Object.entries(flags).filter(([flag]) => this.hasFlag(words[0], flag));
-    const args = [...words, ...supported.flatMap(([flag, value]) => (value === true ? [flag] : [flag, value]))];
+    const args = [
+      ...words,
+      ...Object.entries(flags).flatMap(([flag, value]) => (value === true ? [flag] : [flag, value])),
+    ];
     const child = spawn(process.execPath, ['--import', REGISTER_HOOKS, findProgram(this.#build, 'roster'), ...args], {
       cwd: this.#directory,
       env: { HOME: this.#directory },
