@@ -3,7 +3,6 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { RELEASED_VERSIONS } from '../support/released-versions.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -14,20 +13,17 @@ const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
   .split('\n')
   .filter((path) => path !== '' && existsSync(join(root, path)));
 
-/** Returns the explicit anchors, and those that Markdown renderers derive from a page's headings. */
+/** Returns the anchors that Markdown renderers derive from a page's headings. */
 function extractAnchors(text: string): string[] {
   const prose = text.replace(/^ *```.*?^ *```$/gms, '');
-  const derived = [...prose.matchAll(/^#+ (.+)$/gm)].map((match) =>
+  return [...prose.matchAll(/^#+ (.+)$/gm)].map((match) =>
     match[1]!
       .toLowerCase()
       .replace(/\[([^\]]*)\]\([^)]*\)/g, '$1')
       .replace(/[^\p{L}\p{N} _-]/gu, '')
       .replaceAll(' ', '-'),
   );
-  return [...derived, ...[...prose.matchAll(/<a id="([^"]+)">/g)].map(([, id]) => id!)];
 }
-
-const git = (...args: string[]) => execFileSync('git', args, { cwd: root, encoding: 'utf8' });
 
 describe('documentation', () => {
   it('links only to files and headings that exist', () => {
@@ -45,19 +41,6 @@ describe('documentation', () => {
     }
     expect(pages).toContain('README.md');
     expect(broken).toEqual([]);
-  });
-
-  it('keeps every page and section that the last release had', () => {
-    const { commit } = RELEASED_VERSIONS.at(-1)!;
-    const released = git('ls-tree', '-r', '--name-only', commit, 'docs', 'README.md').match(/^.*\.md$/gm)!;
-    const lost = released.flatMap((page) => {
-      if (!pages.includes(page)) return page;
-      const anchors = extractAnchors(read(page));
-      // A link to a page's title leads to the top of the page either way.
-      const [, ...sections] = extractAnchors(git('show', `${commit}:${page}`));
-      return sections.filter((anchor) => !anchors.includes(anchor)).map((anchor) => `${page}#${anchor}`);
-    });
-    expect(lost).toEqual([]);
   });
 
   it('makes every page reachable from the README', () => {

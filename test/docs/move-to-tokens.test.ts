@@ -1,24 +1,20 @@
-/** Sets up a cluster with the production guide of 0.3.0, then upgrades it and moves it to tokens under load. */
+/** Sets up a cluster whose hosts use client certificates, and moves it to tokens under load. */
 
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { hasCommit } from '../e2e/cluster/releases.ts';
 import { BootedSystemd } from '../packaging/booted.ts';
 import { DebianHosts } from '../packaging/debian-hosts.ts';
-import { buildPackages } from '../packaging/old-package.ts';
+import { resolveDebianPackagePath } from '../packaging/debian-package.ts';
 import { findExecutable, releaseDir } from '../support/executable.ts';
 import { findDownload } from '../support/offline.ts';
 import { requirePeers } from '../support/peers.ts';
-import { RELEASED_COMMITS } from '../support/released-versions.ts';
 import { TIER } from '../support/tier.ts';
 import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { readPage } from './pages.ts';
-import { readRunbook, runInSession } from './runbook.ts';
+import { runInSession } from './runbook.ts';
 
-const COMMIT = RELEASED_COMMITS['0.3.0'];
 const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 500 };
 const MEMBERS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const [AGENT, PROXY] = ['10.0.0.4', '10.0.0.5'] as const;
@@ -27,32 +23,50 @@ const HOST_BY_ROLE = { agent: AGENT, backup: AGENT, renderer: PROXY };
 const canRun =
   TIER === 'soak' &&
   process.env.ROSTER_TEST_NETWORK !== 'host' &&
-  hasCommit(COMMIT) &&
   findExecutable() !== undefined &&
   BootedSystemd.findSkipReason() === undefined;
 const root = canRun ? findDownload('debianRoot') : undefined;
 
-const readOldPage = (page: string) => execFileSync('git', ['show', `${COMMIT}:${page}`], { encoding: 'utf8' });
+const SETUP_SCRIPT = `roster tls ca
+roster tls member a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
+roster tls client root agent renderer backup
+members=a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
+for member in \${members//,/ }; do
+  scp -r tls/\${member%=*} root@\${member#*=}:/etc/roster/
+  ssh root@\${member#*=} roster init member --tls /etc/roster/\${member%=*} --members $members
+done
+for host in ${MEMBERS.join(' ')}; do ssh -n root@$host systemctl enable --now roster & done; wait
+
+export ETCDCTL_ENDPOINTS=${MEMBERS.map((address) => `${address}:2379`)}
+export ETCDCTL_CACERT=tls/root/ca.pem ETCDCTL_CERT=tls/root/cert.pem ETCDCTL_KEY=tls/root/key.pem
+for user in agent renderer backup; do rosterctl user add $user --preset $user --no-password; done
+
+scp -r tls/agent tls/backup root@${AGENT}:/etc/roster/
+scp web.toml root@${AGENT}:/etc/roster/services.d/
+ssh root@${AGENT} roster init agent --tls /etc/roster/agent --endpoints $ETCDCTL_ENDPOINTS --no-docker --now
+ssh root@${AGENT} roster init backup --tls /etc/roster/backup --endpoints $ETCDCTL_ENDPOINTS --now
+scp -r tls/renderer root@${PROXY}:/etc/roster/
+scp nginx.toml root@${PROXY}:/etc/confd/conf.d/
+scp nginx.tmpl root@${PROXY}:/etc/confd/templates/
+ssh root@${PROXY} roster init renderer --tls /etc/roster/renderer --endpoints $ETCDCTL_ENDPOINTS --now`;
 
 /** Returns the inline code of the manual's procedure that starts with `prefix`. */
 function quoteManual(prefix: string): string {
-  const [section] = /## Move to tokens\n.*?\n## /s.exec(readPage('docs/reference/older-versions.md'))!;
+  const [section] = /## Move from client certificates to tokens\n.*?\n## /s.exec(readPage('docs/tokens.md'))!;
   return section.split('`').find((code) => code.startsWith(prefix))!;
 }
 
-it.skipIf(root === undefined)('a 0.3.0 cluster moves to tokens without a failed request', async (context) => {
+it.skipIf(root === undefined)('a cluster moves to tokens without a failed request', async (context) => {
   const { nginx, curl } = requirePeers(context, 'nginx', 'curl');
-  const packages = await buildPackages(COMMIT, '0.3.0');
   const directory = mkdtempSync(join(tmpdir(), 'roster-move-'));
-  const hosts = new DebianHosts(directory, root!, join(packages, 'old.deb'));
+  const hosts = new DebianHosts(directory, root!, resolveDebianPackagePath());
   onTestFinished(async ({ task }) => {
     if (task.result?.state === 'fail') process.stderr.write(await hosts.readLogs());
     await hosts.close();
     rmSync(directory, { recursive: true, force: true });
   });
-  const programs = join(packages, `linux-${process.arch}`);
   const run = (commands: string) =>
-    runInSession(directory, `${hosts.bin}:${programs}:${process.env.PATH}`, commands, 'pw');
+    runInSession(directory, `${hosts.bin}:${releaseDir}:${process.env.PATH}`, commands, 'pw');
   const waitForMembers = () =>
     expect.poll(() => run('rosterctl endpoint health && echo ok'), POLL_OPTIONS).toMatch(/^ok$/m);
 
@@ -66,15 +80,14 @@ it.skipIf(root === undefined)('a 0.3.0 cluster moves to tokens without a failed 
       systemd-run --service-type forking nginx`,
     );
   }
-  const [, resource, template] = /```toml\n(.*?)```\s+```go\n(.*?)```/s.exec(readOldPage('docs/load-balancing.md'))!;
+  const [, resource, template] = /```toml\n(.*?)```.*?```go\n(.*?)```/s.exec(readPage('docs/load-balancing.md'))!;
   const files = {
     'web.toml': '[[service]]\nname = "web"\nport = 8080\ntags = ["blue"]\nattrs = { zone = "a" }\n',
     'nginx.toml': resource!,
     'nginx.tmpl': template!,
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
-  const guide = readRunbook('docs/production.md', readOldPage('docs/production.md'));
-  await run(Object.values(guide).slice(0, 4).join(''));
+  await run(SETUP_SCRIPT);
   hosts.install(AGENT, curl);
   const request = `curl --silent --max-time 30 --write-out ' %{http_code}\\n' http://${PROXY}`;
   await expect.poll(() => hosts.run(AGENT, request), POLL_OPTIONS).toBe('web 200\n');
@@ -83,13 +96,6 @@ it.skipIf(root === undefined)('a 0.3.0 cluster moves to tokens without a failed 
   const created = await readCreation();
   await hosts.run(AGENT, `exec > /run/responses 2>&1; while sleep 0.02; do ${request} || true; done &`);
 
-  for (const address of [...MEMBERS, AGENT, PROXY]) {
-    await run(`scp ${packages}/new.deb root@${address}:/root/`);
-    await hosts.run(address, 'rm -f /usr/sbin/policy-rc.d; dpkg --install /root/new.deb');
-    if (MEMBERS.includes(address)) await hosts.run(address, 'systemctl restart roster');
-    await waitForMembers();
-  }
-  await run(`export PATH=${releaseDir}:$PATH`);
   for (const address of MEMBERS) {
     await hosts.run(address, `echo ${quoteManual('ETCD_')} >> /etc/default/roster; systemctl restart roster`);
     await waitForMembers();

@@ -119,7 +119,7 @@ describe.skipIf(chromium === undefined || vitepress === undefined)('the site', (
     await expectInViewport(page, 'tr:has(td:first-child :text-is("--acme-domain"))');
   });
 
-  it('scrolls to a released anchor', async () => {
+  it('scrolls to the section that the URL names', async () => {
     await expectInViewport(await openSite('monitoring.html#stale-readers'), '#stale-readers');
   });
 
