@@ -116,7 +116,7 @@ async function openBackupDirectory(directory: string): Promise<DirectoryLock> {
   try {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     // Backups often live on file systems without socket support, where the lock is only effective within one host.
-    lock = await lockDirectory(directory, { what: 'backup directory', warn: () => {} });
+    lock = await lockDirectory(directory, { what: 'backup directory', warn: () => {}, allowsPidLock: true });
     await removeStalePartialSnapshots(directory);
     return lock;
   } catch (error) {

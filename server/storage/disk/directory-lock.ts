@@ -1,6 +1,6 @@
 /**
  * An exclusive lock on a data directory or a separate WAL directory. Other processes either wait or are rejected.
- * Ownership is determined in owner-socket.ts, and in process-lock.ts for version 0.1.
+ * Ownership is determined in owner-socket.ts.
  */
 import { hostname } from 'node:os';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
@@ -25,16 +25,21 @@ export interface DirectoryLockOptions {
   readonly wait?: AbortSignal | undefined;
   /** Called several times a second during the wait. */
   readonly onWait?: (() => void) | undefined;
+  /**
+   * Accepts a file system without Unix sockets, where the lock cannot exclude processes in other containers. Otherwise,
+   * such a file system is rejected.
+   */
+  readonly allowsPidLock?: boolean;
 }
 
-/** Whether `name` is one of the directory's lock files. */
+/** Whether `name` is one of the directory's lock files. A PID lock file can be left over in any directory. */
 export function isDirectoryLockName(name: string): boolean {
   return isOwnerName(name) || isLockName(name);
 }
 
 /**
- * Locks `directory`, which must exist. Rejects with a RosterError: FAILED_PRECONDITION names the owner, and CANCELLED
- * means that the wait was aborted.
+ * Locks `directory`, which must exist. Rejects with a RosterError: FAILED_PRECONDITION names the owner or the
+ * unsupported file system, and CANCELLED means that the wait was aborted.
  */
 export async function lockDirectory(directory: string, options: DirectoryLockOptions): Promise<DirectoryLock> {
   const { what, wait, warn } = options;
@@ -54,32 +59,20 @@ export async function lockDirectory(directory: string, options: DirectoryLockOpt
   }
 }
 
-async function tryLock(directory: string, { what, warn }: DirectoryLockOptions): Promise<DirectoryLock | LockHolder> {
+async function tryLock(
+  directory: string,
+  { what, allowsPidLock }: DirectoryLockOptions,
+): Promise<DirectoryLock | LockHolder> {
   const claim = await claimDirectory(directory);
-  if (claim !== undefined && 'holder' in claim) return claim.holder;
-  let byPid: DirectoryLock | number;
-  try {
-    byPid = lockByPid(directory);
-  } catch (error) {
-    claim?.release();
-    throw error;
-  }
-  if (typeof byPid === 'number') {
-    claim?.release();
-    return { pid: byPid, host: hostname() };
-  }
-  if (claim === undefined) {
-    warn(
-      `the ${what} ${directory} is on a file system without Unix socket support, so it cannot be locked against processes in other containers. Use a local file system`,
+  if (claim !== undefined) return 'holder' in claim ? claim.holder : claim;
+  if (allowsPidLock !== true) {
+    throw otherError(
+      GrpcStatus.FAILED_PRECONDITION,
+      `cannot lock the ${what} ${directory}: its file system does not support Unix sockets; move the directory to a local file system such as ext4 or XFS`,
     );
   }
-  const { release } = byPid;
-  return {
-    release() {
-      release();
-      claim?.release();
-    },
-  };
+  const lock = lockByPid(directory);
+  return typeof lock === 'number' ? { pid: lock, host: hostname() } : lock;
 }
 
 function describeHolder({ pid, host }: LockHolder): string {

@@ -1,6 +1,6 @@
 /**
- * Roster 0.1 lock files: one per process, named after its boot ID, PID, and start time. They keep 0.1 and this version
- * from sharing a data directory within one PID namespace. A process in another namespace appears dead.
+ * Locks a directory on a file system without Unix sockets. Each process creates a file that is named after its boot ID,
+ * PID and start time. A process in another PID namespace appears dead.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,3 @@
-import { spawn, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,14 +12,6 @@ beforeEach(() => {
   path = join(root, 'a', 'data');
 });
 afterEach(() => fs.rmSync(root, { recursive: true, force: true }));
-
-const listLocks = () => fs.readdirSync(path).filter((name) => name.startsWith('lock.'));
-const findOwnLockName = async () => {
-  const dir = await openDataDir(path);
-  const [name] = listLocks();
-  dir.close();
-  return name!;
-};
 
 describe('openDataDir', () => {
   it('creates a private directory with its layout and marker', async () => {
@@ -105,56 +96,12 @@ describe('data directory lock', () => {
     await expect(openDataDir(path)).rejects.toThrow(`the data directory ${path} is in use by this process`);
     dir.close();
     (await openDataDir(path)).close();
-    expect(listLocks()).toEqual([]);
   });
 
-  it('excludes other processes until the owner exits', async () => {
-    const own = await findOwnLockName();
-    const child = spawn('sleep', ['60'], { stdio: 'ignore' });
-    try {
-      const stat = fs.readFileSync(`/proc/${child.pid}/stat`, 'latin1');
-      const started = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19];
-      const boot = own.split('.')[3];
-      const theirs = `lock.${child.pid}.${started}.${boot}`;
-      fs.writeFileSync(join(path, theirs), '');
-      await expect(openDataDir(path)).rejects.toThrow(`in use by process ${child.pid}`);
-      expect(listLocks()).toEqual([theirs]);
-      const exited = new Promise((resolve) => child.once('exit', resolve));
-      child.kill('SIGKILL');
-      await exited;
-      (await openDataDir(path)).close();
-      expect(listLocks()).toEqual([]);
-    } finally {
-      child.kill('SIGKILL');
-    }
-  });
-
-  it('ignores stale locks from a previous boot, a reused PID or a missing process', async () => {
-    const [, pid, started, boot] = (await findOwnLockName()).split('.');
-    const dead = [
-      `lock.${pid}.${Number(started) + 1}.${boot}`,
-      `lock.${pid}.${started}.00000000-0000-0000-0000-000000000000`,
-      `lock.1.1.${boot}`,
-      `lock.999999999.5.${boot}`,
-    ];
-    for (const name of dead) fs.writeFileSync(join(path, name), '');
-    const dir = await openDataDir(path);
-    expect(listLocks()).toEqual([`lock.${pid}.${started}.${boot}`]);
-    dir.close();
-  });
-
-  it('recognizes an owner whose command name contains spaces and parentheses', async () => {
-    const script = join(root, ') S 1 (x');
-    fs.copyFileSync('/bin/sleep', script);
-    fs.chmodSync(script, 0o700);
-    const boot = (await findOwnLockName()).split('.')[3];
-    const child = spawn(script, ['60'], { stdio: 'ignore' });
-    try {
-      const started = spawnSync('sh', ['-c', `sed 's/.*) //' /proc/${child.pid}/stat | cut -d' ' -f20`]);
-      fs.writeFileSync(join(path, `lock.${child.pid}.${String(started.stdout).trim()}.${boot}`), '');
-      await expect(openDataDir(path)).rejects.toThrow(`in use by process ${child.pid}`);
-    } finally {
-      child.kill('SIGKILL');
-    }
+  it('ignores a leftover PID lock file', async () => {
+    fs.mkdirSync(path, { recursive: true });
+    fs.writeFileSync(join(path, 'lock.1.1.0'), '');
+    (await openDataDir(path)).close();
+    expect(fs.readdirSync(path)).toContain('roster.json');
   });
 });

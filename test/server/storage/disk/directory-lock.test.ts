@@ -1,8 +1,9 @@
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
+import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openDataDir } from '../../../../server/storage/disk/data-dir.ts';
 import { type DirectoryLock, lockDirectory } from '../../../../server/storage/disk/directory-lock.ts';
 import { claimDirectory } from '../../../../server/storage/disk/owner-socket.ts';
@@ -89,5 +90,68 @@ describe('directory lock', () => {
     await expect(openDataDir(copy)).rejects.toThrow(`the WAL directory ${walDir} is in use by this process`);
     owner.close();
     (await openDataDir(copy)).close();
+  });
+});
+
+describe('on a file system without Unix sockets', () => {
+  beforeEach(() => {
+    const listen = vi.spyOn(net.Server.prototype, 'listen').mockImplementation(function (this: net.Server) {
+      this.emit('error', Object.assign(new Error('listen EPERM'), { code: 'EPERM' }));
+      return this;
+    });
+    return () => listen.mockRestore();
+  });
+
+  const lockBackups = (): Promise<DirectoryLock> =>
+    lockDirectory(directory, { what: 'backup directory', warn: () => {}, allowsPidLock: true });
+  const findOwnLockName = async (): Promise<string> => {
+    const owner = await lockBackups();
+    const [name] = fs.readdirSync(directory);
+    owner.release();
+    return name!;
+  };
+
+  it('a data directory is rejected and left unchanged', async () => {
+    await expect(openDataDir(directory)).rejects.toThrow(
+      `cannot lock the data directory ${directory}: its file system does not support Unix sockets; move the directory`,
+    );
+    expect(fs.readdirSync(directory)).toEqual([]);
+  });
+
+  it('a PID lock excludes other processes until the owner exits, whatever its command name', async () => {
+    const boot = (await findOwnLockName()).split('.')[3];
+    const program = join(directory, ') S 1 (x');
+    fs.symlinkSync('/bin/sleep', program);
+    const child = spawn(program, ['60'], { stdio: 'ignore' });
+    const exited = new Promise((resolve) => child.once('exit', resolve));
+    try {
+      fs.rmSync(program);
+      const started = spawnSync('sh', ['-c', `sed 's/.*) //' /proc/${child.pid}/stat | cut -d' ' -f20`]);
+      const theirs = `lock.${child.pid}.${String(started.stdout).trim()}.${boot}`;
+      fs.writeFileSync(join(directory, theirs), '');
+      await expect(lockBackups()).rejects.toThrow(`in use by process ${child.pid}`);
+      expect(fs.readdirSync(directory)).toEqual([theirs]);
+      child.kill('SIGKILL');
+      await exited;
+      (await lockBackups()).release();
+      expect(fs.readdirSync(directory)).toEqual([]);
+    } finally {
+      child.kill('SIGKILL');
+    }
+  });
+
+  it('a PID lock replaces stale locks from a previous boot, a reused PID or a missing process', async () => {
+    const own = await findOwnLockName();
+    const [, pid, started, boot] = own.split('.');
+    const dead = [
+      `lock.${pid}.${Number(started) + 1}.${boot}`,
+      `lock.${pid}.${started}.00000000-0000-0000-0000-000000000000`,
+      `lock.1.1.${boot}`,
+      `lock.999999999.5.${boot}`,
+    ];
+    for (const name of dead) fs.writeFileSync(join(directory, name), '');
+    const owner = await lockBackups();
+    expect(fs.readdirSync(directory)).toEqual([own]);
+    owner.release();
   });
 });
