@@ -151,17 +151,14 @@ export class Service extends Live<readonly ServiceInstance[]> {
   }
 
   /** If the store is unreadable, the initial value comes from the snapshot file. */
-  protected interpret({ layers }: Snapshot): ServiceInstance[] {
+  protected interpret({ catalog }: Snapshot): ServiceInstance[] {
     if (this.#isLive) return this.#buildInstances();
-    // Only snapshot files from earlier versions contain instances that the reader has not already loaded.
-    for (const [index, { values }] of this.#getLists().length === 0 ? layers.entries() : []) {
-      for (const [id, value] of Object.entries(values)) {
-        this.#reader.put(
-          { prefix: this.#roots[index]!, name: this.name, id },
-          { value, lease: '0', created: 0, modified: 0 },
-        );
-      }
-    }
+    // Otherwise, the file would appear to say that the service has no instances.
+    if (parseSavedCatalog(catalog) instanceof InvalidRecord)
+      throw otherError(
+        GrpcStatus.FAILED_PRECONDITION,
+        `cannot use the snapshot of service ${this.name}: unrecognized file format`,
+      );
     for (const list of this.#getLists())
       for (const tracked of list.instances.values()) this.#reader.state.confirm(tracked);
     this.#reader.settle();
@@ -190,11 +187,9 @@ export class Service extends Live<readonly ServiceInstance[]> {
   async #publish(): Promise<void> {
     if (!this.#isLive) return this.revise(this.#buildInstances());
     const revision = this.#feed.revision;
-    await this.received(
-      this.#hasSnapshotFile
-        ? { revision, layers: this.#buildLayers(), catalog: this.#reader.save() }
-        : { revision, layers: [] },
-    );
+    // The catalog holds the instances. The layers only identify the prefixes that the file was saved for.
+    const layers = this.#roots.map((root) => ({ prefix: `${root}${this.name}/`, values: {} }));
+    await this.received({ revision, layers, catalog: this.#hasSnapshotFile ? this.#reader.save() : undefined });
   }
 
   #getLists(): readonly InstanceList[] {
@@ -218,16 +213,6 @@ export class Service extends Live<readonly ServiceInstance[]> {
     const isGuarded = instances.some((instance) => instance.held && !isMarked(instance));
     if (this.#hadHoldMarkers || (instances.length > 0 && !isGuarded)) this.#persistableLists.add(instances);
     return instances;
-  }
-
-  #buildLayers(): Snapshot['layers'] {
-    const records = this.#getLists().flatMap(({ instances }) =>
-      [...instances.values()].flatMap((tracked) => tracked.records),
-    );
-    return this.#roots.map((root) => {
-      const pairs = records.filter(({ prefix }) => prefix === root).map(({ instance, value }) => [instance.id, value]);
-      return { prefix: `${root}${this.name}/`, values: Object.fromEntries(pairs) };
-    });
   }
 }
 

@@ -29,6 +29,12 @@ it('does not overwrite a non-empty snapshot with an empty list', async () => {
     await node.stop();
     // The non-empty snapshot is kept because an outage can empty the store.
     expect(await resolveOnce()).toEqual({ source: 'snapshot', ids: ['a'] });
+    // A file without a catalog must not be mistaken for an empty list.
+    await writeFile(snapshot, JSON.stringify({ ...JSON.parse(await readSnapshot()), catalog: undefined }));
+    await expect(resolveOnce()).rejects.toMatchObject({
+      kind: 'unreachable',
+      message: expect.stringContaining('cannot use the snapshot of service web: unrecognized file format'),
+    });
     await rm(snapshot);
     await expect(resolveOnce()).rejects.toMatchObject({ kind: 'unreachable' });
   } finally {
