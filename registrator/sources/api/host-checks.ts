@@ -114,7 +114,6 @@ export class HostChecks implements Source {
   async #register(input: ConsulCheck, file?: string, validate?: () => void): Promise<void> {
     const check = { ...input, name: input.name || input.id, deregistercriticalserviceafter: null };
     const service = { name: HOST_REGISTRATION_NAME, id: deriveServiceId(check.id) };
-    // Version 0.2.0 reads the saved check from `check`.
     const request =
       file === undefined
         ? { form: HOST_REGISTRATION_NAME, body: { ...service, check } }

@@ -14,10 +14,7 @@ const savedRegistrationSchema = z.object({
   body: z.unknown(),
   /** IDs of the TTL checks that were passing. */
   passing: z.array(z.string()),
-  /**
-   * True if the heartbeat deadlines are in the agent's state file, in which case `passing` is used only after a
-   * downgrade. Version 0.2.0 drops this field when it saves the registration.
-   */
+  /** True if the heartbeat deadlines are in the agent's state file. Otherwise, `passing` checks get a full TTL. */
   hasDeadlines: z.boolean().optional(),
 });
 export type SavedRegistration = z.infer<typeof savedRegistrationSchema>;

@@ -272,10 +272,7 @@ function formatPort({ port, protocol }: ContainerPort): string {
   return `${port}/${protocol}`;
 }
 
-/**
- * The `reads` setting is also kept as an attribute, as in version 0.1.0. That version allowed any value, so invalid
- * keys are ignored.
- */
+/** The `reads` setting is also an attribute, which can have any value, so invalid keys are ignored. */
 function parseReads({ reads = '' }: AgentService['attrs']): Pick<AgentService, 'reads'> {
   const keys = splitList(reads).filter((key) => findReadKeyError(key) === undefined);
   return keys.length === 0 ? {} : { reads: keys.slice(0, READS_MAX) };

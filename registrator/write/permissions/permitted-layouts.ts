@@ -1,5 +1,5 @@
 /**
- * Skips the implicit layout while the agent lacks permission to write it. Roles created for earlier versions cover only
+ * Skips the implicit layout while the agent lacks permission to write it. Roles created for registrator cover only
  * `/services/`.
  */
 import type { CallOptions } from '../../../client/kv/api.ts';

@@ -153,7 +153,7 @@ export const DIFFERENCES: readonly Difference[] = [
     explains: matchField(/^PUT txn/, /\.(?:Create|Modify)Index$/, isDeletedByRequest),
   },
   { topic: 'Double slashes', reason: 'a redirect turns the PUT of many clients into a GET; see kv-scripts.ts' },
-  { topic: 'DNS names', reason: '0.2.0 equates order_db and order-db; here, each is resolved only while registered' },
+  { topic: 'DNS names', reason: 'Roster equates order_db and order-db; here, each is resolved only while registered' },
   {
     topic: 'DNS records',
     reason: 'resolvers may cache them briefly',
@@ -161,7 +161,7 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   {
     topic: 'SRV targets',
-    reason: 'the names of 0.2.0; the addresses of the targets are compared',
+    reason: 'Roster names a target by its address; the addresses of the targets are compared',
     explains: matchField(/^DNS SRV/, /\.target$/, ({ roster }) => /^[0-9a-f]+\.addr\.consul$/.test(String(roster))),
   },
   {

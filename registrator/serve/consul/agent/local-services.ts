@@ -28,7 +28,7 @@ export class LocalServices {
   }
 
   /**
-   * Also accepts the store ID, which version 0.2.0 agents expose in their catalog.
+   * Accepts the ID that the service was registered with, or its store ID.
    * @throws RequestError if the service does not exist
    */
   find(id: string): LocalService {

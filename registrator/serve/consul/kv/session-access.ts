@@ -23,10 +23,7 @@ export async function checkSession(
   if (caller === undefined || caller.id === session.owner) return;
   const writes = mode === 'write';
   const locked = await sessions.listLockedKeys(session);
-  // Sessions from version 0.2.0 agents have no owner, and their creators must be able to renew them while waiting for a
-  // lock.
-  const isDecidedByLocks = locked.length > 0 || session.owner === undefined;
-  if (isDecidedByLocks && (await caller.isAllowed(locked.map((key) => keyAccess(key, writes))))) return;
+  if (locked.length > 0 && (await caller.isAllowed(locked.map((key) => keyAccess(key, writes))))) return;
   if (await caller.isAllowed([keyAccess(sessionKey(session.id), writes)])) return;
   throw new RequestError(403, 'Permission denied: the session belongs to another user');
 }

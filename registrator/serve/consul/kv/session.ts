@@ -37,17 +37,14 @@ const storedSession = z.object({
   behavior: z.enum(['release', 'delete']),
   /** A Go duration, or empty if the session lives as long as its agent. */
   ttl: z.string().refine((ttl) => ttl === '' || parseGoDuration(ttl) !== undefined),
-  /**
-   * A zero TTL, as the client wrote it. Stored separately because version 0.2.0 agents renew a session only if `ttl` is
-   * empty.
-   */
+  /** A zero TTL, as the client wrote it. `ttl` is then empty, which makes the agent renew the session. */
   zeroTtl: z.string().optional(),
   /** Consul's `NodeChecks` field. */
   checks: z.array(z.string()),
   serviceChecks: z.array(z.string()).optional(),
   /** Consul's `Checks` field, which Consul 1.7 split into the two lists above. */
   legacyChecks: z.array(z.string()).optional(),
-  /** The caller that created the session, or empty if anonymous. Version 0.2.0 agents do not record it. */
+  /** The caller that created the session, or empty if anonymous. If absent, no caller counts as the creator. */
   owner: z.string().optional(),
 });
 export type NewSession = z.infer<typeof storedSession>;

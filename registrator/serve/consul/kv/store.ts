@@ -11,15 +11,7 @@ import { RequestError } from '../../../request-error.ts';
 import { packOps } from '../access/transactions.ts';
 import { buildCommit } from './commit.ts';
 import { type KeyListing, listDirectory } from './directory.ts';
-import {
-  type ConsulKvEntry,
-  delayKey,
-  encodeKeyState,
-  LOCK_DELAY_SECONDS_MAX,
-  lockKey,
-  parseKeyState,
-  stateKey,
-} from './entry.ts';
+import { type ConsulKvEntry, delayKey, encodeKeyState, lockKey, parseKeyState, stateKey } from './entry.ts';
 import type { InvalidRecordHandler } from './invalid-records.ts';
 import { type ConsulKvOperation, type ConsulKvResult, evaluate, type OperationFailure } from './operations.ts';
 import { type ConsulKvSnapshot, joinEntries, readSnapshot } from './snapshot.ts';
@@ -56,7 +48,7 @@ export class ConsulKvStore {
         for (const key of abandoned) await this.releaseLock(key);
         continue;
       }
-      if (await this.#clearOverdueDelays(operations, snapshot)) continue;
+      if (await this.#clearUnleasedDelays(operations, snapshot)) continue;
       const { draft, results, failures } = evaluate(operations, snapshot);
       const { compare, writes } = buildCommit(draft, snapshot);
       if (failures.length > 0 || writes.length === 0) return { results, failures, revision: snapshot.revision };
@@ -121,20 +113,13 @@ export class ConsulKvStore {
     if (!succeeded && lease !== undefined) await this.#client.leaseRevoke(lease);
   }
 
-  /**
-   * Clears lock delays that have outlasted the limit, which version 0.2.0 agents do not enforce. Returns whether any
-   * were cleared.
-   */
-  async #clearOverdueDelays(operations: readonly ConsulKvOperation[], snapshot: ConsulKvSnapshot): Promise<boolean> {
+  /** Clears lock-delay keys without a lease, which would never expire. Returns whether any were cleared. */
+  async #clearUnleasedDelays(operations: readonly ConsulKvOperation[], snapshot: ConsulKvSnapshot): Promise<boolean> {
     let hasCleared = false;
     for (const { verb, key } of operations) {
       const { delay } = snapshot.getRecords(key);
-      if (verb !== 'lock' || delay === undefined) continue;
-      if (delay.lease === 0n) this.#onDamaged(delay, 'the lock-delay key is not attached to a lease');
-      else {
-        const { grantedTTL, TTL } = await this.#client.leaseTimeToLive(delay.lease);
-        if (grantedTTL - TTL <= LOCK_DELAY_SECONDS_MAX) continue;
-      }
+      if (verb !== 'lock' || delay?.lease !== 0n) continue;
+      this.#onDamaged(delay, 'the lock-delay key is not attached to a lease');
       await this.#client.txn({
         compare: [unchanged(delayKey(key), delay.mod_revision)],
         success: [del(delayKey(key))],

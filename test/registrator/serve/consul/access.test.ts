@@ -293,13 +293,17 @@ describe('sessions', () => {
     expect(await manage('bob:pw', id)).toEqual(ALLOWED);
   });
 
-  it('created by version 0.2.0 have no owner and are protected by their locks', async () => {
+  it('that are stored without an owner are protected by their record and their locks', async () => {
     const id = await create('ann:pw');
     const { value, lease } = (await root.get(`/_roster/consul/sessions/${id}`))!;
     const { owner: _owner, ...old } = JSON.parse(Buffer.from(value).toString());
-    await root.put(`/_roster/consul/sessions/${id}`, JSON.stringify(old), { lease });
-    expect(await fetchStatus('ann:pw', ['PUT', `/v1/session/renew/${id}`])).toBe(200);
+    const removeOwner = () => root.put(`/_roster/consul/sessions/${id}`, JSON.stringify(old), { lease });
+    await removeOwner();
+    expect(await manage('guest:pw', id)).toEqual(DENIED);
+    expect(await fetchStatus('bob:pw', ['PUT', `/v1/kv/web/taken?acquire=${id}`])).toBe(403);
+    await root.put(`/_roster/consul/sessions/${id}`, value, { lease });
     await lock(id);
+    await removeOwner();
     expect(await manage('guest:pw', id)).toEqual(DENIED);
     expect(await manage('ann:pw', id)).toEqual(ALLOWED);
   });

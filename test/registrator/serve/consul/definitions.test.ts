@@ -48,7 +48,7 @@ describe('IDs', () => {
     );
   });
 
-  it('keep their version 0.2.0 keys, unless those keys could belong to another node', () => {
+  it('keep their stored keys, unless those keys could belong to another node', () => {
     expect(['web1', 'a b%2F', 'h1:c:53:udp', 'h2:c:80'].map((id) => toStoreId('h1', id, 80))).toEqual([
       'h1:web1:80',
       'h1:a b%2F:80',

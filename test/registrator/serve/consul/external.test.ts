@@ -33,7 +33,7 @@ const SUCCESS = { status: 200, text: 'true\n' };
 it("does not report success when asked to remove a failed agent's node", async () => {
   await client.put(
     '/_roster/nodes/lost/agent-1',
-    JSON.stringify({ role: 'agent', version: '0.3.0', details: { address: '10.0.0.9' } }),
+    JSON.stringify({ role: 'agent', version: '0.5.0', details: { address: '10.0.0.9' } }),
   );
   await expect.poll(() => get('health/node/lost')).toMatchObject([{ Status: 'critical' }]);
   const text = expect.stringContaining('rosterctl node forget');

@@ -21,7 +21,7 @@ export type Write = readonly [key: string, value?: unknown];
 
 export const agentRecord = (node: string, details: object): Write => [
   `${NODES_PREFIX}${node}/agent`,
-  { role: 'agent', version: '0.3.0', details },
+  { role: 'agent', version: '0.5.0', details },
 ];
 export const livenessRecord = (node: string, isAlive: boolean): Write => [
   `${NODES_PREFIX}${node}/agent/alive`,

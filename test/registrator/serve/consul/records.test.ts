@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/index.ts';
@@ -183,31 +182,4 @@ it('caps the lock delay of new sessions, stored sessions and stored locks at 60 
     return delay && (await client.leaseTimeToLive(delay.lease)).grantedTTL;
   };
   for (const name of ['old', ID, created]) await expect.poll(() => readLockDelay(name)).toBe(60);
-});
-
-it.each([
-  [30, true],
-  [61, false],
-])('a one-year lock delay that began %i s ago still blocks the lock: %s', async (seconds, isBlocked) => {
-  const { ID: lease } = await client.leaseGrant(YEAR_SECONDS);
-  const session = randomUUID();
-  await client.put(sessionKey(session), JSON.stringify({ ...SESSION, id: session }), { lease });
-  await client.put(delayKey('/config/lock'), '', { lease });
-  const timeShiftedClient = new Client({ endpoints: [store.endpoint] });
-  onTestFinished(() => timeShiftedClient.close());
-  timeShiftedClient.leaseTimeToLive = async (id) => ({
-    ...(await client.leaseTimeToLive(id)),
-    TTL: YEAR_SECONDS - seconds,
-  });
-  const lock = {
-    verb: 'lock',
-    key: '/config/lock',
-    name: 'lock',
-    value: Buffer.alloc(0),
-    flags: '0',
-    index: 0,
-    session,
-  };
-  const { failures } = await new ConsulKvStore(timeShiftedClient, () => {}).run([lock]);
-  expect(failures.length > 0).toBe(isBlocked);
 });
