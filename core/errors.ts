@@ -106,10 +106,12 @@ const ERROR_TABLE = {
   TokenRevoked: [S.UNAUTHENTICATED, 'the token has been revoked'],
   TokenNotFound: [S.NOT_FOUND, 'no token has this name'],
   TokenAlreadyExist: [S.ALREADY_EXISTS, 'a token with this name already exists'],
+  /** Clients identify errors by their message, so this text cannot change. */
   TokensUnsupported: [S.FAILED_PRECONDITION, 'tokens and revocation require Roster 0.4.0 or later on every member'],
+  /** Results only from replaying a stored log entry. */
   DowngradeLosesCredentials: [
     S.FAILED_PRECONDITION,
-    'versions before 0.4.0 would reject all tokens and enrolled hosts, and accept revoked certificates',
+    'the target version would reject all tokens and enrolled hosts, and accept revoked certificates',
   ],
   PoolHasRootRole: [S.PERMISSION_DENIED, 'the user of a join token or host must not have the root role'],
   HostNameInUse: [S.ALREADY_EXISTS, 'another host has this node name; it becomes free after a minute without use'],

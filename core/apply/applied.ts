@@ -14,10 +14,7 @@ const TERM_KEY = 'term';
 const CONF_STATE_KEY = 'confState';
 const TWO_POW_32 = 2 ** 32;
 
-/**
- * Encoded after the ConfState. A member older than 0.2.0 ignores it and drops it when recording its own progress. This
- * is intentional: such a member does not notice when the agreed version changes, so it must not retain a stale one.
- */
+/** Encoded after the ConfState. A stored record may lack it, which means that no version was agreed. */
 const Agreement = message('roster.Agreement', { release: string(15) });
 
 export interface AppliedState {

@@ -7,8 +7,7 @@
 import { AuthStore } from '../auth/auth-store.ts';
 import { authorizeEntry } from '../auth/authorization.ts';
 import { isActive } from '../auth/credential-rules.ts';
-import { CREDENTIALS_MIN_VERSION } from '../auth/credentials.ts';
-import { LEGACY_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_MIN_VERSION } from '../auth/login-tokens.ts';
+import { INITIAL_TOKEN_LIMITS, TOKEN_LIMITS } from '../auth/login-tokens.ts';
 import { RosterError, rosterError } from '../errors.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type {
@@ -20,6 +19,11 @@ import type {
   StatePoint,
   StateWriter,
 } from '../machine/machine.ts';
+import {
+  AUTHORS_MIN_VERSION,
+  CREDENTIALS_MIN_VERSION,
+  TOKEN_LIMITS_MIN_VERSION,
+} from '../membership/feature-versions.ts';
 import { Membership } from '../membership/membership.ts';
 import { compareRosterVersions, minRosterVersion, parseRosterVersion } from '../membership/roster-versions.ts';
 import { checkMemberChange, type MembershipLimits } from '../membership/rules.ts';
@@ -103,9 +107,6 @@ export interface StateMachineOptions {
   membershipLimits: MembershipLimits;
 }
 
-/** The first version that records the authors of changes. */
-const AUTHORS_MIN_VERSION = '0.2.0';
-
 /** Indicates that the state written by {@link StateMachine.bootstrap} has not been recorded yet. */
 const NEVER_RECORDED = -1;
 
@@ -172,7 +173,6 @@ export class StateMachine implements Machine {
       { hasWork: () => this.#compaction.hasWork, work: () => this.#compaction.work() },
       { hasWork: () => this.hub.hasPendingWork, work: () => void this.hub.work() },
       { hasWork: () => this.#hashes.hasWork, work: () => this.#hashes.work(this.#state) },
-      { hasWork: () => this.store.authors.hasPendingWork, work: () => this.store.authors.work() },
     ];
   }
 
@@ -224,7 +224,7 @@ export class StateMachine implements Machine {
     return this.#applied.conf;
   }
 
-  /** The minimum version across all members, as agreed in the log. Empty while any member is older than 0.2.0. */
+  /** The minimum version across all members, as agreed in the log. Empty until the members have agreed. */
   get agreedVersion(): string {
     return this.#applied.release;
   }
@@ -235,15 +235,6 @@ export class StateMachine implements Machine {
    */
   allMembersSupport(release: string): boolean {
     return compareRosterVersions(this.#applied.release, release) >= 0;
-  }
-
-  /** Returns an error if the downgrade is not forced and would lock out clients or readmit revoked certificates. */
-  checkDowngrade({ version, force }: DowngradeTarget, timeMs: number): RosterError | undefined {
-    if (force === true || !predatesCredentials(version)) return undefined;
-    const { credentials } = this.auth;
-    const isLossless =
-      credentials.revokedCertificates.size === 0 && credentials.filter((each) => isActive(each, timeMs)).length === 0;
-    return isLossless ? undefined : rosterError('DowngradeLosesCredentials');
   }
 
   /** Set between installing a snapshot and resetting the log; see core/log/after-snapshot.ts. */
@@ -445,8 +436,6 @@ export class StateMachine implements Machine {
     this.#applied = applied;
     this.#recordedIndex = applied.index;
     this.#setAgreedVersion(applied.release);
-    // An older version may have modified this state.
-    if (applied.release === '') this.store.authors.scheduleSweep();
     this.#snapshotMark = pending;
     this.membership.restore(this.backend);
     this.auth.restore(this.backend);
@@ -513,12 +502,14 @@ export class StateMachine implements Machine {
 
   /** From this entry on, nothing is written that the target version cannot read. */
   #downgrade(target: DowngradeTarget, timeMs: number): EmptyResult | RosterError {
-    const error = this.checkDowngrade(target, timeMs);
-    if (error !== undefined) return error;
+    // The API rejects such a target, but stored logs can contain one.
     if (predatesCredentials(target.version)) {
-      this.auth.credentials.clear();
-      // Older versions would accept them as password logins.
-      this.auth.tokens.revokeDerived();
+      const { credentials, tokens } = this.auth;
+      const isLossless =
+        credentials.revokedCertificates.size === 0 && credentials.filter((each) => isActive(each, timeMs)).length === 0;
+      if (!isLossless && target.force !== true) return rosterError('DowngradeLosesCredentials');
+      credentials.clear();
+      tokens.revokeDerived();
     }
     const release = parseRosterVersion(target.version);
     if (release !== undefined) this.#setAgreedVersion(minRosterVersion(this.#applied.release, release));
@@ -529,7 +520,7 @@ export class StateMachine implements Machine {
   #setAgreedVersion(release: string): void {
     this.#applied.release = release;
     this.keepsAuthors = this.allMembersSupport(AUTHORS_MIN_VERSION);
-    this.auth.tokens.limits = this.allMembersSupport(TOKEN_LIMITS_MIN_VERSION) ? TOKEN_LIMITS : LEGACY_TOKEN_LIMITS;
+    this.auth.tokens.limits = this.allMembersSupport(TOKEN_LIMITS_MIN_VERSION) ? TOKEN_LIMITS : INITIAL_TOKEN_LIMITS;
   }
 
   #put(request: PutRequest): PutResponse | RosterError {

@@ -9,8 +9,6 @@ import { RecordTable } from './record-table.ts';
 
 const { LOGIN, HOST } = CredentialKind.values;
 
-/** The first version that knows these records and their log entries. */
-export const CREDENTIALS_MIN_VERSION = '0.4.0';
 /** Starts the key of every row that this module keeps in the `auth` bucket. */
 export const CREDENTIAL_ROW_PREFIX: ByteString = 'credential/';
 

@@ -28,8 +28,8 @@ export interface LoginTokensLimits {
 
 /** A fleet that shares one user needs a token for each agent and renderer, and twice as many during a restart. */
 export const TOKEN_LIMITS: LoginTokensLimits = { total: 50_000, perUser: 20_000 };
-export const TOKEN_LIMITS_MIN_VERSION = '0.3.0';
-export const LEGACY_TOKEN_LIMITS: LoginTokensLimits = { total: 20_000, perUser: 2_000 };
+/** In effect until the agreed version reaches TOKEN_LIMITS_MIN_VERSION. */
+export const INITIAL_TOKEN_LIMITS: LoginTokensLimits = { total: 20_000, perUser: 2_000 };
 
 export class LoginTokens {
   /** All members must change the limits at the same log entry. */
@@ -39,7 +39,7 @@ export class LoginTokens {
   readonly #byHash = new Map<ByteString, LoginToken>();
   readonly #byUser = new Map<string, Map<ByteString, LoginToken>>();
 
-  constructor(backend: Backend, limits: LoginTokensLimits = LEGACY_TOKEN_LIMITS) {
+  constructor(backend: Backend, limits: LoginTokensLimits = INITIAL_TOKEN_LIMITS) {
     this.#backend = backend;
     this.limits = limits;
   }

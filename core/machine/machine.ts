@@ -109,7 +109,7 @@ export interface Machine {
   readonly appliedTerm: number;
   /** The configuration after entry `appliedIndex`. */
   readonly confState: ConfState;
-  /** Whether entries record their proposal time and writes record their author. True once all members support this. */
+  /** Whether entries record their proposal time and writes record their author. True once a version is agreed. */
   readonly keepsAuthors: boolean;
   /** Applies entry `index` of `term`; index is appliedIndex + 1. `request` is undefined for empty entries. */
   apply(index: number, term: number, request: InternalRequest | undefined): ApplyResult | undefined;

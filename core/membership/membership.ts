@@ -93,7 +93,7 @@ export class Membership {
   }
 
   /**
-   * The etcd API version (`3.6.0`) or Roster version (`0.1.0`) to downgrade to. Empty if no downgrade is in progress.
+   * The etcd API version (`3.6.0`) or Roster version (`0.5.0`) to downgrade to. Empty if no downgrade is in progress.
    */
   get downgradeTarget(): string {
     return this.#downgradeTarget;

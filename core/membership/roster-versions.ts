@@ -1,6 +1,4 @@
-/**
- * Roster version strings, such as `0.2.0`. Members older than 0.2.0 do not report a version and are represented by ''.
- */
+/** Roster version strings, such as `0.5.0`. A cluster whose members have not agreed on a version has the version ''. */
 
 /** Comparator for sort(). '' sorts as the oldest version. Only the major, minor, and patch numbers are compared. */
 export function compareRosterVersions(a: string, b: string): number {
@@ -9,10 +7,8 @@ export function compareRosterVersions(a: string, b: string): number {
   return 0;
 }
 
-export const FIRST_ROSTER_VERSION = '0.1.0';
-
 /**
- * Normalizes `0.1` to `0.1.0` and accepts `0.1.2` as is. Returns undefined for anything else, including etcd versions,
+ * Normalizes `0.5` to `0.5.0` and accepts `0.5.2` as is. Returns undefined for anything else, including etcd versions,
  * which start at 3.0.
  */
 export function parseRosterVersion(version: string): string | undefined {

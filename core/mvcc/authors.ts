@@ -1,14 +1,13 @@
 /**
  * Records the author, time and reason of each revision for as long as a key-value pair or tombstone from that revision
- * is stored. The rows live in the `meta` bucket, which etcd's hashes exclude and in which older versions ignore unknown
- * rows. A member running an older version neither adds nor removes authors, so a revision may lack an author or an
- * author may outlive its revision, but an author is never attributed to the wrong revision.
+ * is stored. The rows live in the `meta` bucket, which etcd's hashes exclude. A revision has no author if it was written
+ * before the members agreed on a version.
  */
 import { type ByteString, toByteString } from '../util/bytes.ts';
 import type { AuthorRecord } from '../wire/history.ts';
-import { AuthorBlock, BLOCK_REVISIONS, toBlockNumber } from './author-block.ts';
+import { AuthorBlock, toBlockNumber } from './author-block.ts';
 import type { Backend } from './backend.ts';
-import { revisionKey, tryDecodeRevision } from './revision.ts';
+import { revisionKey } from './revision.ts';
 
 /** Rows to read between yields. */
 const RESTORE_SLICE_ROWS = 5000;
@@ -55,8 +54,6 @@ export class Authors {
   #lastReadBlock: AuthorBlock | undefined;
   /** A revision that lost a row to compaction. The check for remaining rows is deferred. */
   #pendingRemoval: number | undefined;
-  /** The next block to sweep. */
-  #sweepFrom: number | undefined;
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -152,26 +149,6 @@ export class Authors {
     }
   }
 
-  /** Schedules {@link work} to remove the authors of revisions that were compacted by an older version. */
-  scheduleSweep(): void {
-    this.#sweepFrom = 0;
-  }
-
-  /** Whether {@link work} has anything to do. */
-  get hasPendingWork(): boolean {
-    return this.#sweepFrom !== undefined;
-  }
-
-  work(): void {
-    this.flush();
-    const block = this.#seekBlock(this.#sweepFrom!);
-    this.#sweepFrom = block === undefined ? undefined : block.number + 1;
-    if (block === undefined) return;
-    this.#compactingBlock = block;
-    const stored = this.#listStoredRevisions(block.number);
-    for (const revision of block.revisions) if (!stored.has(revision)) block.remove(revision);
-  }
-
   /** Returns the block's current state, or undefined if it has no revisions. */
   #open(number: number): AuthorBlock | undefined {
     for (const block of [this.#newestBlock, this.#compactingBlock, this.#lastReadBlock])
@@ -222,17 +199,5 @@ export class Authors {
       return false;
     });
     return found;
-  }
-
-  /** Returns the revisions in a block that still have a key-value pair or tombstone. */
-  #listStoredRevisions(number: number): Set<number> {
-    const first = number * BLOCK_REVISIONS;
-    const stored = new Set<number>();
-    const range = [revisionKey(first, 0), revisionKey(first + BLOCK_REVISIONS, 0)] as const;
-    this.#backend.scanBorrowed('key', ...range, ({ keyBytes, keyStart, keyEnd }) => {
-      stored.add(tryDecodeRevision(keyBytes, keyStart, keyEnd)!.main);
-      return true;
-    });
-    return stored;
   }
 }

@@ -26,8 +26,8 @@ export interface KvHashResult {
 /**
  * Selects which rows at or below the compact revision are hashed.
  * - etcd: rows still visible at the requested revision, or all of them if no key is visible. Matches etcd's HashKV.
- * - members: rows visible at any revision since the compaction. Members use this hash to compare their stores. Roster
- *   0.1 supports only this rule, so any other would look like corruption during a rolling upgrade.
+ * - members: rows visible at any revision since the compaction. Members use this hash to compare their stores. A
+ *   change to this rule would look like corruption during a rolling upgrade.
  */
 export type HashRule = 'etcd' | 'members';
 

@@ -13,7 +13,7 @@ const TIME_BYTES = 6;
 const TAGS = { id: 0x08, requester: 0x12, time: 0x18 } as const;
 
 export interface EncodedRequest {
-  /** `time_ms` is absent while any member runs a version older than 0.2.0. */
+  /** `time_ms` is absent until the members have agreed on a version. */
   readonly request: InternalRequest | undefined;
   readonly data: Uint8Array;
 }

@@ -95,7 +95,7 @@ export class Replication {
     const message = newMessage(T.APPEND, peer.id, term);
     message.reject = true;
     message.reject_hint = index;
-    // Older versions treat this as a stale message and do not respond.
+    // The leader needs no response.
     message.quiet = true;
     this.#outbox.send(message);
   }

@@ -54,10 +54,7 @@ export const AuthorRecord = message('roster.Author', {
   kind: enumeration(3, AuthorKind),
   /** The reason given for the change; '' for none. */
   reason: string(4),
-  /**
-   * Whether an agent or renderer made the change, regardless of which user it authenticated as. Not recorded before
-   * version 0.3.0.
-   */
+  /** Whether an agent or renderer made the change, regardless of which user it authenticated as. */
   automated: bool(5),
   /** The name of the token that the user authenticated with, if any. */
   token: oneof('credential', string(6)),

@@ -426,12 +426,12 @@ export type StatusRequest = Decoded<typeof StatusRequest>;
 export const DowngradeInfo = message('etcdserverpb.DowngradeInfo', { enabled: bool(1), targetVersion: string(2) });
 export type DowngradeInfo = Decoded<typeof DowngradeInfo>;
 
-/** Roster's extension to the status response. Not sent by etcd or by Roster 0.1.0. */
+/** Roster's extension to the status response. Not sent by etcd. */
 export const RosterStatus = message('roster.Status', {
   release: string(1),
   /** Empty if unknown. */
   commit: string(2),
-  /** The minimum Roster version across all members. Empty while any member is older than 0.2.0. */
+  /** The minimum Roster version across all members. Empty until the members have agreed on one. */
   clusterRelease: string(3),
 });
 export type RosterStatus = Decoded<typeof RosterStatus>;
@@ -487,8 +487,6 @@ export const DowngradeAction = {
 export const DowngradeRequest = message('etcdserverpb.DowngradeRequest', {
   action: enumeration(1, DowngradeAction),
   version: string(2),
-  /** Roster only: deletes the tokens and revocations that the target version does not support. */
-  force: oneof('roster', bool(1000)),
 });
 export type DowngradeRequest = Decoded<typeof DowngradeRequest>;
 export const DowngradeResponse = message('etcdserverpb.DowngradeResponse', {

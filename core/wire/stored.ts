@@ -49,8 +49,8 @@ export const InternalRequest = message('roster.InternalRequest', {
   /** The requesting user, checked when auth is enabled. */
   requester: sub(2, () => Requester),
   /**
-   * Wall-clock time in milliseconds at which the leader proposed the entry (core/node/entry-time.ts). Absent while any
-   * member is older than 0.2.0.
+   * Wall-clock time in milliseconds at which the leader proposed the entry (core/node/entry-time.ts). Absent until the
+   * members have agreed on a version.
    */
   time_ms: oneof('time', counter(3)),
   signature: sub(14, () => Signature),
@@ -413,7 +413,7 @@ export type MemberAttributes = Decoded<typeof MemberAttributes>;
 export const ClusterVersion = message('roster.ClusterVersion', {
   /** The lowest etcd API version among the members, e.g. `3.7.0`. */
   version: string(1),
-  /** The lowest Roster version among the members, e.g. `0.2.0`. Empty if any member is older than 0.2.0. */
+  /** The lowest Roster version among the members, e.g. `0.5.0`. Empty until every member has reported one. */
   release: string(2),
 });
 export type ClusterVersion = Decoded<typeof ClusterVersion>;
@@ -439,11 +439,11 @@ export const StoredAlarm = message('roster.StoredAlarm', {
 export type StoredAlarm = Decoded<typeof StoredAlarm>;
 
 /**
- * The etcd API version (`3.6.0`) or Roster version (`0.1.0`) to downgrade to. An empty string cancels the downgrade.
+ * The etcd API version (`3.6.0`) or Roster version (`0.5.0`) to downgrade to. An empty string cancels the downgrade.
  */
 export const DowngradeTarget = message('roster.DowngradeTarget', {
   version: string(1),
-  /** As in DowngradeRequest. */
+  /** Only in stored logs: deletes the tokens and revocations that the target version does not support. */
   force: oneof('roster', bool(2)),
 });
 export type DowngradeTarget = Decoded<typeof DowngradeTarget>;

@@ -21,7 +21,7 @@ export interface Versions {
   readonly storage: string;
   readonly release: string;
   readonly commit: string;
-  /** The minimum version across all members, as known to this member, or '' while any member is older than 0.2.0. */
+  /** The minimum version across all members, as known to this member, or '' until the members have agreed. */
   readonly clusterRelease: string;
 }
 

@@ -109,9 +109,9 @@ export class ClusterState {
     const members = this.#options.context.members();
     const states = await this.#fetchStatuses(members);
     return {
-      failures: groupRejectedHosts([...states.values()].flatMap(({ rejectedHosts }) => rejectedHosts ?? [])),
+      failures: groupRejectedHosts([...states.values()].flatMap(({ rejectedHosts }) => rejectedHosts)),
       unchecked: members
-        .filter(({ ID }) => this.presence.isReachable(ID) && states.get(ID)?.rejectedHosts === undefined)
+        .filter(({ ID }) => this.presence.isReachable(ID) && !states.has(ID))
         .map(({ ID, name }) => name || ID.toString(16)),
     };
   }

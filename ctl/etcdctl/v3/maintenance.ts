@@ -150,7 +150,7 @@ function addDowngradeCommands(program: Command, context: Context): void {
     .description('Validates, starts and cancels downgrades')
     .addHelpText(
       'after',
-      '\nThe target is an earlier Roster version or, for etcd, the previous minor\nversion.\n\nExample:\n  $ rosterctl downgrade enable 0.1.0',
+      '\nThe target is the previous Roster version or, for etcd, the previous minor\nversion.\n\nExample:\n  $ rosterctl downgrade enable 0.5.0',
     );
   const { VALIDATE, ENABLE, CANCEL } = DowngradeAction.values;
   for (const [name, action, text] of [
@@ -161,14 +161,10 @@ function addDowngradeCommands(program: Command, context: Context): void {
       .command(`${name} [args...]`)
       .usage('<TARGET_VERSION> [options]')
       .description(text)
-      .option(
-        '--force',
-        'proceed although tokens and host credentials stop working, and revoked certificates work again',
-      )
-      .action((args: string[], { force }: { force?: true }) => {
+      .action((args: string[]) => {
         if (args.length < 1) throw new CommandError('TARGET_VERSION not provided', Exit.BAD_ARGUMENTS);
         if (args.length > 1) throw new CommandError('too many arguments', Exit.BAD_ARGUMENTS);
-        return sendDowngradeRequest(context, name, action, args[0]!, force);
+        return sendDowngradeRequest(context, name, action, args[0]!);
       });
   }
   downgrade
@@ -177,16 +173,10 @@ function addDowngradeCommands(program: Command, context: Context): void {
     .action(() => sendDowngradeRequest(context, 'cancel', CANCEL, ''));
 }
 
-async function sendDowngradeRequest(
-  context: Context,
-  name: string,
-  action: number,
-  target: string,
-  force?: true,
-): Promise<void> {
+async function sendDowngradeRequest(context: Context, name: string, action: number, target: string): Promise<void> {
   // Strip the prefix from versions such as v3.7, because only etcd 3.8 accepts it.
   const version = target.replace(/^v(?=\d)/, '');
-  const message = await context.client.call(rpcs.downgrade, { action, version, ...(force && { force }) }, context.call);
+  const message = await context.client.call(rpcs.downgrade, { action, version }, context.call);
   const simple = () => context.print(`Downgrade ${name} success, cluster version ${message.version}`);
   printResponse(context, { type: DowngradeResponse, message, simple });
 }

@@ -68,6 +68,6 @@ export async function findRevisionAt(localRpcs: LocalRpcClient, call: KvCall, ti
     hint:
       first === 0 || first > time_ms
         ? `History starts ${first === 0 ? 'with the next change' : `at ${new Date(first).toISOString()}`}.`
-        : 'At that time, a member was running an older version that did not record timestamps. Use ?rev instead.',
+        : 'The cluster did not record timestamps at that time. Use ?rev instead.',
   });
 }

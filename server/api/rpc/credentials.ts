@@ -14,9 +14,9 @@ import {
   checkTtl,
   LOGIN_TTL_SECONDS_MAX,
 } from '../../../core/auth/credential-rules.ts';
-import { CREDENTIALS_MIN_VERSION } from '../../../core/auth/credentials.ts';
 import { planEnrollment } from '../../../core/auth/enrollment.ts';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
+import { CREDENTIALS_MIN_VERSION } from '../../../core/membership/feature-versions.ts';
 import { INTERNAL_REQUESTER } from '../../../core/node/components.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import {

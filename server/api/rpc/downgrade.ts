@@ -1,37 +1,34 @@
 /**
- * etcdserverpb.Maintenance/Downgrade: validates, enables and cancels a downgrade. The target is either an earlier
+ * etcdserverpb.Maintenance/Downgrade: validates, enables and cancels a downgrade. The target is either the previous
  * Roster version, which allows members running that version to join, or an etcd API version, which is validated as in
  * etcd. The latter has no other effect, because Roster's data format does not depend on the etcd version.
  */
 
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
-import {
-  compareRosterVersions,
-  FIRST_ROSTER_VERSION,
-  parseRosterVersion,
-} from '../../../core/membership/roster-versions.ts';
+import { compareRosterVersions, parseRosterVersion } from '../../../core/membership/roster-versions.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import * as m from '../../../core/wire/messages.ts';
-import type { DowngradeTarget } from '../../../core/wire/stored.ts';
 import { type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
 import { ROSTER_VERSION } from '../../config/version.ts';
 import { completeResponse, createResponseHeader, type RpcContext } from './context.ts';
 
 const { VALIDATE, ENABLE, CANCEL } = m.DowngradeAction.values;
 
+/** The oldest version that can run in one cluster with this version. */
+const COMPATIBLE_VERSION_MIN = '0.5.0';
+
 export function createDowngradeMethod(context: RpcContext): Method {
-  return unary(rpcs.downgrade, (_call, { action, version, force }, done) => {
-    const requested = force === true ? { version, force } : { version };
+  return unary(rpcs.downgrade, (_call, { action, version }, done) => {
     switch (action) {
       case VALIDATE:
-        return validateTarget(context, requested, done, (target) => done(buildResponse(context, target.version)));
+        return validateTarget(context, version, done, (target) => done(buildResponse(context, target)));
       case ENABLE:
-        return validateTarget(context, requested, done, (target) => propose(context, target, done));
+        return validateTarget(context, version, done, (target) => propose(context, target, done));
       case CANCEL:
         return context.node.linearizableRead((error) => {
           if (error !== undefined) done(error);
           else if (context.machine.membership.downgradeTarget === '') done(buildResponse(context));
-          else propose(context, { version: '' }, done);
+          else propose(context, '', done);
         });
       default:
         return done(otherError(GrpcStatus.UNKNOWN, 'etcdserver: unknown method'));
@@ -42,18 +39,15 @@ export function createDowngradeMethod(context: RpcContext): Method {
 /** `onValid` receives the full target version, such as `3.6.0`. */
 function validateTarget(
   context: RpcContext,
-  requested: DowngradeTarget,
+  requested: string,
   done: UnaryCallback<m.DowngradeResponse>,
-  onValid: (target: DowngradeTarget) => void,
+  onValid: (target: string) => void,
 ): void {
   context.node.linearizableRead((error) => {
     const { clusterVersion, downgradeTarget } = context.machine.membership;
-    const version = error ?? checkTarget(requested.version, clusterVersion, downgradeTarget !== '');
-    if (typeof version !== 'string') return done(version);
-    const target = { ...requested, version };
-    const refusal = context.machine.checkDowngrade(target, Date.now());
-    if (refusal === undefined) onValid(target);
-    else done(refusal);
+    const target = error ?? checkTarget(requested, clusterVersion, downgradeTarget !== '');
+    if (typeof target === 'string') onValid(target);
+    else done(target);
   });
 }
 
@@ -64,9 +58,13 @@ function validateTarget(
 export function checkTarget(version: string, clusterVersion: string, enabled: boolean): string | RosterError {
   const release = parseRosterVersion(version);
   if (release !== undefined) {
-    const isEarlier =
-      compareRosterVersions(release, FIRST_ROSTER_VERSION) >= 0 && compareRosterVersions(release, ROSTER_VERSION) < 0;
-    if (!isEarlier) return rosterError('InvalidDowngradeTargetVersion');
+    if (compareRosterVersions(release, ROSTER_VERSION) >= 0) return rosterError('InvalidDowngradeTargetVersion');
+    if (compareRosterVersions(release, COMPATIBLE_VERSION_MIN) < 0) {
+      return otherError(
+        GrpcStatus.INVALID_ARGUMENT,
+        `cannot downgrade from ${ROSTER_VERSION} to ${release}; downgrade every member to ${COMPATIBLE_VERSION_MIN} first`,
+      );
+    }
     return enabled ? rosterError('DowngradeInProcess') : release;
   }
   const requested = /^(\d+)\.(\d+)(?:\.\d+)?$/.exec(version);
@@ -78,8 +76,8 @@ export function checkTarget(version: string, clusterVersion: string, enabled: bo
   return enabled ? rosterError('DowngradeInProcess') : `${Number(requested[1])}.${Number(requested[2])}.0`;
 }
 
-function propose(context: RpcContext, downgrade: DowngradeTarget, done: UnaryCallback<m.DowngradeResponse>): void {
-  context.node.propose({ downgrade }, (result) => {
+function propose(context: RpcContext, version: string, done: UnaryCallback<m.DowngradeResponse>): void {
+  context.node.propose({ downgrade: { version } }, (result) => {
     const outcome = completeResponse(context, result) as RosterError | m.DowngradeResponse;
     done(outcome instanceof Error ? outcome : buildResponse(context));
   });
@@ -94,6 +92,6 @@ function buildResponse(context: RpcContext, target = context.machine.membership.
   const version =
     parseRosterVersion(target) === undefined
       ? membership.clusterVersion.replace(/\.\d+$/, '')
-      : agreedVersion || FIRST_ROSTER_VERSION;
+      : agreedVersion || COMPATIBLE_VERSION_MIN;
   return { header: createResponseHeader(context, store.revision), version };
 }

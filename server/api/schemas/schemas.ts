@@ -20,9 +20,6 @@ import { SchemaChecker } from './checker.ts';
 import { StoredSchemas } from './stored-schemas.ts';
 import { listWrittenPairs, type WrittenPair } from './written-pairs.ts';
 
-/** The first version that validates writes. */
-const SCHEMAS_SINCE = '0.2.0';
-
 const NO_PAIRS: readonly WrittenPair[] = [];
 
 type ValidationCallback = (error: RosterError | undefined) => void;
@@ -76,10 +73,6 @@ export class SchemaValidator {
 
   #checkSchemaPreconditions(schemas: readonly WrittenPair[]): RosterError | undefined {
     if (schemas.length === 0) return undefined;
-    if (!this.#machine.allMembersSupport(SCHEMAS_SINCE)) {
-      const text = `etcdserver: not capable: schemas require Roster ${SCHEMAS_SINCE} or later on every member`;
-      return otherError(GrpcStatus.FAILED_PRECONDITION, text);
-    }
     const { sources } = this.#storedSchemas;
     const added = new Set<ByteString>();
     for (const { key, value } of schemas) {

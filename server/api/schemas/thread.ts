@@ -28,7 +28,7 @@ export function start(): (job: ValidationJob) => SchemaViolation {
     cache.set(text, schema);
     if (cache.size > CACHED_SCHEMAS_MAX) cache.delete(cache.keys().next().value!);
     if (schema instanceof SchemaError) {
-      // An invalid stored schema can only come from a restored snapshot or an older member.
+      // An invalid stored schema can only come from imported or restored data.
       const cause = values.length === 0 ? '' : 'the stored schema is invalid and must be replaced or deleted: ';
       return { at: 0, rule: cause + schema.message };
     }

@@ -6,7 +6,7 @@
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { isCollectable } from '../../../core/auth/credential-rules.ts';
-import { CREDENTIALS_MIN_VERSION } from '../../../core/auth/credentials.ts';
+import { CREDENTIALS_MIN_VERSION } from '../../../core/membership/feature-versions.ts';
 import { INTERNAL_REQUESTER } from '../../../core/node/components.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';

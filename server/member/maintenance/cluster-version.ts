@@ -34,7 +34,6 @@ export const MIN_CLUSTER_VERSION = '3.0.0';
 /** The versions that a member reports for itself. */
 export interface LocalVersions {
   readonly etcdserver: string;
-  /** Empty for members older than 0.2.0, which do not know the cluster-wide Roster version either. */
   readonly release: string;
 }
 
@@ -116,8 +115,8 @@ export function decideClusterVersion(current: string, versions: readonly (string
 
 /**
  * Returns the Roster version to propose, or undefined if no change is needed. Unlike the cluster version, it decreases
- * when a member is downgraded. A member that was unreachable or on an older version may have missed the update, so the
- * proposal is repeated until every member has it. During a downgrade, the result is capped at `target`.
+ * when a member is downgraded. The proposal is repeated until every member reports it, because a member's stored state
+ * may lack it. During a downgrade, the result is capped at `target`.
  */
 export function decideRelease(
   agreed: string,
@@ -130,16 +129,12 @@ export function decideRelease(
   const lowest = target === undefined ? oldest : minRosterVersion(oldest, target);
   // An unreachable member may be older, so never raise the version until every member responds.
   if (known.length < members.length && compareRosterVersions(lowest, agreed) >= 0) return undefined;
-  const isKnown = known.every(({ release, clusterRelease }) => release === '' || clusterRelease === lowest);
+  const isKnown = known.every(({ clusterRelease }) => clusterRelease === lowest);
   return lowest === agreed && isKnown ? undefined : lowest;
 }
 
-/**
- * Whether a downgrade is complete. Members on 0.1.0 do not report their version, so a downgrade to 0.1.0 must be ended
- * manually.
- */
 function isDowngraded(target: string, members: readonly (KnownVersion | undefined)[]): boolean {
-  return members.every((member) => member?.release && compareRosterVersions(member.release, target) <= 0);
+  return members.every((member) => member !== undefined && compareRosterVersions(member.release, target) <= 0);
 }
 
 interface MinorVersion {

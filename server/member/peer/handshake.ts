@@ -80,8 +80,8 @@ export function buildHandshakeHeaders(
 const isAnnounceable = (url: string): boolean => /^https?:/.test(url);
 
 /**
- * Parses the peer URLs that the dialing member announces. Returns an empty list if the header is missing (older
- * versions) or malformed.
+ * Parses the peer URLs that the dialing member announces. Returns an empty list if the header is missing or
+ * malformed.
  */
 function parseAnnouncedUrls(header: string | string[] | undefined): string[] {
   if (typeof header !== 'string') return [];

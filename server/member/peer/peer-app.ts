@@ -26,11 +26,9 @@ export interface MemberStatus {
   /** 99th percentile latency of recent log writes, in milliseconds, or null if there were none. */
   readonly diskMs: number | null;
   readonly upSeconds: number;
-  /** Empty for members older than 0.2.0. */
   readonly release: string;
   readonly commit: string;
-  /** Undefined for members older than 0.5.0. */
-  readonly rejectedHosts?: readonly Omit<RejectedHost, 'remote'>[] | undefined;
+  readonly rejectedHosts: readonly Omit<RejectedHost, 'remote'>[];
 }
 
 export interface KeysHash {

@@ -22,11 +22,10 @@ export const membersSchema = z.array(
 export const versionSchema = z.object({
   etcdserver: z.string(),
   etcdcluster: z.string(),
-  storage: z.string().default(''),
-  // Members older than 0.2.0 omit the remaining fields.
-  release: z.string().default(''),
-  commit: z.string().default(''),
-  clusterRelease: z.string().default(''),
+  storage: z.string(),
+  release: z.string(),
+  commit: z.string(),
+  clusterRelease: z.string(),
 });
 /** Response of `/members/hashkv`. */
 export const hashSchema = z.object({
@@ -41,10 +40,9 @@ export const statusSchema = z.object({
   bytes: z.number(),
   diskMs: z.number().nullable(),
   upSeconds: z.number(),
-  // Members older than 0.2.0 omit the remaining fields.
-  release: z.string().default(''),
-  commit: z.string().default(''),
-  rejectedHosts: z.array(z.object({ name: z.string(), reason: z.string(), time_ms: z.number() })).optional(),
+  release: z.string(),
+  commit: z.string(),
+  rejectedHosts: z.array(z.object({ name: z.string(), reason: z.string(), time_ms: z.number() })),
 });
 /** The versions that a member reports. */
 export type MemberVersion = z.infer<typeof versionSchema>;

@@ -50,7 +50,7 @@ export function findLongestRetention(
   return reported.every((retention) => retention?.mode === longest?.mode) ? longest : undefined;
 }
 
-/** Returns undefined if the member is unreachable, runs etcd, or is older than version 0.4.0. */
+/** Returns undefined if the member is unreachable or runs etcd. */
 async function fetchRetention(
   { clientURLs }: Member,
   tls: TlsOptions | undefined,

@@ -1,6 +1,6 @@
 /**
  * Reads snapshot files incrementally: verifies that a file is complete, and returns its rows in order. Supports both
- * etcd's format, which members send to clients, and the Roster 0.1 format.
+ * etcd's format, which members send to clients, and format 1 (format.ts).
  */
 import { createHash } from 'node:crypto';
 import { readSync } from 'node:fs';

@@ -230,12 +230,7 @@ const maintenanceCases: Case[] = [
   ...toCases(`${MAINTENANCE}HashKV`, {}, { revision: 8 }, { revision: 1 }, { revision: 99_999 }),
   ...toCases(`${MAINTENANCE}Snapshot`, {}),
   ...toCases(`${MAINTENANCE}MoveLeader`, { targetID: 1n }, (server) => ({ targetID: server.selfId })),
-  ...toCases(
-    `${MAINTENANCE}Downgrade`,
-    { action: 0, version: '3.6.0' },
-    { action: 1, version: 'x', force: true },
-    { action: 2 },
-  ),
+  ...toCases(`${MAINTENANCE}Downgrade`, { action: 0, version: '3.6.0' }, { action: 1, version: 'x' }, { action: 2 }),
 ];
 
 const recipeCases: Case[] = [

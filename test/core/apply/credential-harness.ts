@@ -1,7 +1,7 @@
 /** A state machine that is ready for credential entries. Secrets are represented by labels. */
 import { verifyCredential } from '../../../core/auth/credential-rules.ts';
-import { CREDENTIALS_MIN_VERSION } from '../../../core/auth/credentials.ts';
 import { RosterError } from '../../../core/errors.ts';
+import { CREDENTIALS_MIN_VERSION } from '../../../core/membership/feature-versions.ts';
 import { INTERNAL_REQUESTER } from '../../../core/node/components.ts';
 import { createConfState } from '../../../core/raft/conf-change.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';

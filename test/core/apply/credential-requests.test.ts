@@ -319,7 +319,7 @@ describe('a downgrade', () => {
     return keys;
   };
 
-  it('needs force while a token works, and leaves no row that an older version would misread', () => {
+  it('in a stored log needs force while a token works, and then deletes every credential row', () => {
     const h = new CredentialHarness().prepare();
     const before = listAuthRows(h);
     h.createToken('t');
@@ -332,13 +332,14 @@ describe('a downgrade', () => {
     expect(h.createToken('t')).toBe('TokensUnsupported');
   });
 
-  it('is blocked by a revoked certificate, but not by expired tokens', () => {
+  it('in a stored log is blocked by a revoked certificate, but not by expired tokens', () => {
     const h = new CredentialHarness().prepare();
     h.createToken('t', { ttl_seconds: 1 });
     h.timeMs += 1000;
-    expect(h.machine.checkDowngrade({ version: '0.3.0' }, h.timeMs)).toBeUndefined();
-    h.change({ certificate_revoke: { name: 'web', issued_before: 1, revoked_ms: 0 } });
-    expect(h.run({ downgrade: { version: '0.3.0' } })).toBe('DowngradeLosesCredentials');
+    expect(h.run({ downgrade: { version: '0.3.0' } })).toBe('ok');
+    const revoked = new CredentialHarness().prepare();
+    revoked.change({ certificate_revoke: { name: 'web', issued_before: 1, revoked_ms: 0 } });
+    expect(revoked.run({ downgrade: { version: '0.3.0' } })).toBe('DowngradeLosesCredentials');
   });
 });
 

@@ -340,11 +340,10 @@ describe('the agreed cluster version', () => {
     expect(logIn(1)).toEqual([10_000, true]);
   });
 
-  it('is reset if the member has since run an older version', () => {
+  it('has no agreed version if the stored record lacks one', () => {
     const h = bootstrapCluster(1n);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.2.0' } });
     h.commit();
-    // Before version 0.2.0, a member drops the `release` field when it re-encodes this record.
     const record = h.machine.backend.get('meta', 'confState')!;
     h.machine.backend.put('meta', 'confState', encode(ConfState, decode(ConfState, record)));
     h.machine.backend.commit(() => {});

@@ -29,7 +29,6 @@ const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ op: fc.constant('slice' as const), budget: fc.integer({ min: 1, max: 300 }) }) },
   { weight: 3, arbitrary: fc.record({ op: fc.constant('commit' as const) }) },
   { weight: 1, arbitrary: fc.record({ op: fc.constant('crash' as const) }) },
-  { weight: 1, arbitrary: fc.record({ op: fc.constant('sweep' as const) }) },
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
@@ -54,10 +53,7 @@ class ModelTestRun {
     else if (step.op === 'compact') store.compact(Math.ceil((store.revision * step.part) / 100));
     else if (step.op === 'slice') store.compactSlice(step.budget);
     else if (step.op === 'commit') this.commit();
-    else if (step.op === 'sweep') {
-      store.authors.scheduleSweep();
-      while (store.authors.hasPendingWork) store.authors.work();
-    } else {
+    else {
       this.authors = new Map(this.committed);
       this.backend = new MemoryBackend((task) => task(), this.disk);
       this.store = this.#open();

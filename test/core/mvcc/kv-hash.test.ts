@@ -103,7 +103,7 @@ describe('HashKV', () => {
     expect(f.compactAll().hash().hash).toBe(1717531876);
   });
 
-  it('covers everything readable since the compaction when comparing members, as in Roster 0.1', () => {
+  it('covers everything readable since the compaction when comparing members', () => {
     const f = new Fixture().put(['a', '1']).put(['b', '2']);
     f.store.compact(3);
     f.put(['a', '4']);

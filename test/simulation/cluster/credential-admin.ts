@@ -1,7 +1,8 @@
 /** Creates and revokes tokens and enrolls hosts through random members. Few names, so that the operations collide. */
-import { CREDENTIALS_MIN_VERSION } from '../../../core/auth/credentials.ts';
+
 import { RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
+import { CREDENTIALS_MIN_VERSION } from '../../../core/membership/feature-versions.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { CredentialKind } from '../../../core/wire/credentials.ts';
 import type { CredentialChange } from '../../../core/wire/stored.ts';

@@ -97,15 +97,12 @@ it.each([
   ['token create root --preset viewer', 'has other roles than the preset'],
   ['token revoke nothing', 'no token has this name'],
   [`token revoke roster_${'a'.repeat(49)}`, 'not its secret'],
-  ['downgrade validate 0.3.0', 'add --force'],
+  ['downgrade enable 0.4.0', 'downgrade every member to 0.5.0 first'],
+  ['downgrade enable 0.5.0 --force', 'unknown flag: --force'],
 ])('rejects "%s" without changing a user or role', async (line, message) => {
   const before = await cluster.succeed('auth status');
   expect(await cluster.asRoot(line)).toMatchObject({ stdout: '', stderr: expect.stringContaining(message) });
   expect(await cluster.succeed('auth status')).toBe(before);
-});
-
-it('validates a forced downgrade', async () => {
-  expect(await cluster.succeed('downgrade validate 0.3.0 --force')).toContain('success');
 });
 
 it("moves the library's calls and watches to a rotated token file", async () => {

@@ -86,7 +86,7 @@ describe('the author of a change', () => {
     expect(authors.map(({ name }) => name)).toEqual(['ann', '', 'bob', '']);
   });
 
-  it('is not recorded while any member runs an older version', () => {
+  it('is not recorded until the members have agreed on a version', () => {
     harness.node.propose({ cluster_version: { version: '3.7.0', release: '' } }, () => {});
     harness.settle();
     harness.call(`${KV_SERVICE}/Put`, putRequest('a'), authorMetadata('ann'));

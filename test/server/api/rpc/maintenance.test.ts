@@ -132,23 +132,34 @@ describe('Downgrade', () => {
     expect(r.ok(path('Downgrade'), { action: CANCEL })).toMatchObject({ version: '3.7' });
   });
 
-  it('accepts any earlier Roster version and disables newer features', () => {
+  it.each([VALIDATE, ENABLE])(
+    'names the version to downgrade to first if the target is too old (action %i)',
+    (action) => {
+      const r = createVersionedHarness();
+      expect(r.call(path('Downgrade'), { action, version: '0.4' })).toMatchObject({
+        message: `cannot downgrade from ${ROSTER_VERSION} to 0.4.0; downgrade every member to 0.5.0 first`,
+      });
+      expect(r.context.machine.membership.downgradeTarget).toBe('');
+    },
+  );
+
+  it('accepts the previous Roster version and disables newer features', () => {
     const r = createVersionedHarness();
     r.node.propose({ cluster_version: { version: '3.7.0', release: ROSTER_VERSION } }, () => {});
     r.settle();
     const everyMemberHas = () => r.context.machine.allMembersSupport(ROSTER_VERSION);
-    for (const version of ['0.0.9', ROSTER_VERSION, '2.9.0']) {
+    for (const version of [ROSTER_VERSION, '2.9.0']) {
       expect(downgrade(r, ENABLE, version)).toBe('InvalidDowngradeTargetVersion');
     }
-    expect(r.ok(path('Downgrade'), { action: VALIDATE, version: '0.1' })).toMatchObject({ version: ROSTER_VERSION });
+    expect(r.ok(path('Downgrade'), { action: VALIDATE, version: '0.5' })).toMatchObject({ version: ROSTER_VERSION });
     expect(everyMemberHas()).toBe(true);
-    expect(r.ok(path('Downgrade'), { action: ENABLE, version: '0.1' })).toMatchObject({ version: '0.1.0' });
+    expect(r.ok(path('Downgrade'), { action: ENABLE, version: '0.5' })).toMatchObject({ version: '0.5.0' });
     expect(everyMemberHas()).toBe(false);
     expect(r.ok<m.StatusResponse>(path('Status'))).toMatchObject({
-      downgradeInfo: { enabled: true, targetVersion: '0.1.0' },
-      roster: { release: ROSTER_VERSION, clusterRelease: '0.1.0' },
+      downgradeInfo: { enabled: true, targetVersion: '0.5.0' },
+      roster: { release: ROSTER_VERSION, clusterRelease: '0.5.0' },
     });
-    expect(downgrade(r, ENABLE, '0.1.0')).toBe('DowngradeInProcess');
+    expect(downgrade(r, ENABLE, '0.5.0')).toBe('DowngradeInProcess');
     expect(r.ok(path('Downgrade'), { action: CANCEL })).toMatchObject({ version: '3.7' });
   });
 });

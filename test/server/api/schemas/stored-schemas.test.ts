@@ -12,7 +12,7 @@ it("tracks a store's schemas across writes, lease revocation and a snapshot", ()
   member.grant(1n);
   member.put(`${SCHEMAS_PREFIX}/a/`, 'a');
   member.put(`${SCHEMAS_PREFIX}/b/`, 'b', { lease: 1n });
-  // An older member would have accepted this invalid prefix.
+  // Imported data can contain this invalid prefix.
   member.put(`${SCHEMAS_PREFIX}/`, 'all');
   expect(readSchemas()).toEqual({ '/a/': 'a', '/b/': 'b' });
   member.revoke(1n);

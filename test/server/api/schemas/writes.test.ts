@@ -140,18 +140,6 @@ describe('a new schema', () => {
       range_end: `${SCHEMAS_PREFIX}/many0`,
     });
   });
-
-  it('is rejected while a member may run an older version', async () => {
-    const downgraded = await TestMember.start();
-    try {
-      const schema = pair(`${SCHEMAS_PREFIX}/a/`, PORTS_SCHEMA);
-      await expect.poll(() => downgraded.callGrpc(PUT, schema)).toHaveProperty('message');
-      await downgraded.ok('/etcdserverpb.Maintenance/Downgrade', { action: 1, version: '0.1' });
-      expect(await downgraded.callGrpc(PUT, schema)).toEqual({ code: 9, text: expect.stringContaining('not capable') });
-    } finally {
-      await downgraded.stop();
-    }
-  });
 });
 
 describe('a pattern with catastrophic backtracking', () => {

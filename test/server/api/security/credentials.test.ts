@@ -15,6 +15,7 @@ import { createDefaultMessage } from '../../../../core/wire/binary.ts';
 import * as m from '../../../../core/wire/messages.ts';
 import { runSnapshotCommand } from '../../../../server/programs/snapshot/snapshot.ts';
 import { freePort } from '../../../support/ports.ts';
+import { LAST_RELEASED } from '../../../support/released-versions.ts';
 import { startTestProxy } from '../../programs/grpc-proxy/start.ts';
 import { type Duplex, TestMember } from './member.ts';
 
@@ -332,12 +333,10 @@ it('a JWT obtained with a token ends with it, and the audit log names the token'
   await expect(connect({ token: jwt }, member).get('k')).rejects.toMatchObject(withCode('InvalidAuthToken'));
 });
 
-it('a downgrade is refused while tokens exist, and deletes them if it is forced', async () => {
+it('keeps tokens during a downgrade to the previous version', async () => {
   const { secret } = await createToken('root');
   const client = connect({ token: secret });
-  const request = { action: m.DowngradeAction.values.ENABLE, version: '0.3.0' };
-  await expect(client.call(rpcs.downgrade, request)).rejects.toMatchObject(withCode('DowngradeLosesCredentials'));
-  await client.call(rpcs.downgrade, { ...request, force: true });
-  expect(await admin.list()).toEqual([]);
-  await expect(createToken('app')).rejects.toMatchObject(withCode('TokensUnsupported'));
+  await client.call(rpcs.downgrade, { action: m.DowngradeAction.values.ENABLE, version: LAST_RELEASED.version });
+  await client.put('k', 'kept');
+  expect(await admin.list()).not.toEqual([]);
 });

@@ -27,25 +27,35 @@ describe('decideClusterVersion()', () => {
 });
 
 describe('decideRelease()', () => {
-  const old = { etcdserver: '3.7.1', release: '', clusterRelease: '' };
   const member = (release: string, clusterRelease: string) => ({ etcdserver: '3.7.1', release, clusterRelease });
 
   it.each([
-    ['advances when the last member is upgraded', '', [member('0.2.0', ''), member('0.2.0', '')], '0.2.0'],
-    ['is unchanged while one member runs an older version', '', [member('0.2.0', ''), old], undefined],
-    ['drops when a member is downgraded', '0.2.0', [member('0.2.0', '0.2.0'), old], ''],
-    ['does not advance unless every member responds', '', [member('0.2.0', ''), undefined], undefined],
-    ['drops even if another member is unreachable', '0.3.0', [member('0.2.0', '0.3.0'), undefined], '0.2.0'],
+    ['is first set when every member responds', '', [member('0.6.0', ''), member('0.6.0', '')], '0.6.0'],
+    [
+      'advances when the last member is upgraded',
+      '0.5.0',
+      [member('0.6.0', '0.5.0'), member('0.6.0', '0.5.0')],
+      '0.6.0',
+    ],
+    [
+      'is unchanged while one member runs an older version',
+      '0.5.0',
+      [member('0.6.0', '0.5.0'), member('0.5.0', '0.5.0')],
+      undefined,
+    ],
+    ['drops when a member is downgraded', '0.6.0', [member('0.6.0', '0.6.0'), member('0.5.0', '0.6.0')], '0.5.0'],
+    ['does not advance unless every member responds', '', [member('0.6.0', ''), undefined], undefined],
+    ['drops even if another member is unreachable', '0.7.0', [member('0.6.0', '0.7.0'), undefined], '0.6.0'],
     [
       'is proposed again for a member that missed it',
-      '0.2.0',
-      [member('0.2.0', '0.2.0'), member('0.2.0', '')],
-      '0.2.0',
+      '0.6.0',
+      [member('0.6.0', '0.6.0'), member('0.6.0', '')],
+      '0.6.0',
     ],
     [
       'is unchanged when all members already have it',
-      '0.2.0',
-      [member('0.2.0', '0.2.0'), member('0.10.0', '0.2.0')],
+      '0.6.0',
+      [member('0.6.0', '0.6.0'), member('0.10.0', '0.6.0')],
       undefined,
     ],
   ])('%s', (_, agreed, members, expected) => {
@@ -53,9 +63,9 @@ describe('decideRelease()', () => {
   });
 
   it('does not rise above the downgrade target', () => {
-    const members = [member('0.3.0', '0.2.0'), member('0.3.0', '0.2.0')];
-    expect(decideRelease('0.2.0', members, '0.2.0')).toBeUndefined();
-    expect(decideRelease('0.2.0', members)).toBe('0.3.0');
+    const members = [member('0.7.0', '0.6.0'), member('0.7.0', '0.6.0')];
+    expect(decideRelease('0.6.0', members, '0.6.0')).toBeUndefined();
+    expect(decideRelease('0.6.0', members)).toBe('0.7.0');
   });
 });
 
@@ -69,8 +79,8 @@ describe('monitorClusterVersion()', () => {
   });
 
   it.each([
-    ['completes a downgrade when all members run the target version', '0.2.0', [{ downgrade: { version: '' } }]],
-    ['continues a downgrade until all members run the target version', '0.1.0', []],
+    ['completes a downgrade when all members run the target version', '0.6.0', [{ downgrade: { version: '' } }]],
+    ['continues a downgrade until all members run the target version', '0.5.0', []],
   ])('%s', async (_, downgradeTarget, expected) => {
     const stop = new AbortController();
     const proposed: object[] = [];
@@ -85,7 +95,7 @@ describe('monitorClusterVersion()', () => {
         status: () => status,
       },
       selfId: 1n,
-      own: { etcdserver: '3.7.1', release: '0.2.0' },
+      own: { etcdserver: '3.7.1', release: '0.6.0' },
       membership: () => ({
         members: [member(1n, 'http://a:1'), member(2n, 'http://b:1')],
         clusterVersion: '3.7.0',
@@ -94,7 +104,7 @@ describe('monitorClusterVersion()', () => {
       agreedRelease: () => downgradeTarget,
       async askVersion() {
         setTimeout(() => stop.abort());
-        return { etcdserver: '3.7.1', release: '0.2.0', clusterRelease: downgradeTarget };
+        return { etcdserver: '3.7.1', release: '0.6.0', clusterRelease: downgradeTarget };
       },
     };
     await monitorClusterVersion(deps, stop.signal);
@@ -117,16 +127,16 @@ describe('monitorClusterVersion()', () => {
         status: () => status,
       },
       selfId: 1n,
-      own: { etcdserver: '3.7.1', release: '0.5.0' },
+      own: { etcdserver: '3.7.1', release: '0.6.0' },
       membership: () => ({ members, clusterVersion: '3.7.0', downgradeTarget }),
-      agreedRelease: () => downgradeTarget || '0.5.0',
+      agreedRelease: () => downgradeTarget || '0.6.0',
       async askVersion() {
-        downgradeTarget = '0.3.0';
-        return { etcdserver: '3.7.1', release: '0.5.0', clusterRelease: '0.5.0' };
+        downgradeTarget = '0.5.0';
+        return { etcdserver: '3.7.1', release: '0.6.0', clusterRelease: '0.6.0' };
       },
     };
     await monitorClusterVersion(deps, stop.signal);
-    expect(proposed).toEqual([{ cluster_version: { version: '3.7.0', release: '0.3.0' } }]);
+    expect(proposed).toEqual([{ cluster_version: { version: '3.7.0', release: '0.5.0' } }]);
   });
 
   it('proposes the highest common version once, and only on the leader', async () => {
@@ -153,11 +163,11 @@ describe('monitorClusterVersion()', () => {
         },
       },
       selfId: 1n,
-      own: { etcdserver: '3.7.1', release: '0.2.0' },
+      own: { etcdserver: '3.7.1', release: '0.6.0' },
       membership: () => membership,
       agreedRelease: () => '',
       async askVersion(url: string) {
-        if (url === 'http://b:1') return { etcdserver: '3.6.4', release: '0.3.0', clusterRelease: '' };
+        if (url === 'http://b:1') return { etcdserver: '3.6.4', release: '0.7.0', clusterRelease: '' };
         throw new Error('no answer');
       },
     };
@@ -166,6 +176,6 @@ describe('monitorClusterVersion()', () => {
     expect(proposed).toEqual([]);
     isLeader = true;
     await running;
-    expect(proposed).toEqual([{ version: '3.6.0', release: '0.2.0' }]);
+    expect(proposed).toEqual([{ version: '3.6.0', release: '0.6.0' }]);
   });
 });
