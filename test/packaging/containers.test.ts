@@ -65,7 +65,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
     await engine.api('DELETE', '/containers/roster?force=1');
   });
 
-  it('also builds from the npm tarball, as in version 0.1.0', SOAK_ONLY, async (context) => {
+  it('also builds from the npm tarball', SOAK_ONLY, async (context) => {
     await importNodeImage(engine, 'node:26-slim', requireDownload(context, 'imageCache'), busybox!);
     await copyCheckout(join(directory, 'checkout'));
     const build = 'npm pack --silent && docker build --quiet --file packaging/docker/Dockerfile --tag roster-npm .';

@@ -128,7 +128,7 @@ describe.skipIf(root === undefined)('Debian package on a fresh install', () => {
   it('restarts nothing if policy-rc.d forbids it', async () => {
     const before = await readMainPid();
     await run(`ln -s /opt/program/forbid /usr/sbin/policy-rc.d
-      /var/lib/dpkg/info/roster.postinst configure 0.2.0
+      /var/lib/dpkg/info/roster.postinst configure 0.5.0
       rm /usr/sbin/policy-rc.d`);
     expect(await readMainPid()).toBe(before);
   });
