@@ -24,7 +24,7 @@ const VALUE_FLAGS = new Set(
   ).split(' '),
 );
 
-/** Flags that identify a v2 command whose name is shared with a newer command. */
+/** Flags that identify a v2 command whose name is shared with a Roster command. */
 const V2_ONLY_FLAGS: Readonly<Record<string, RegExp>> = {
   import: /^--snap(?:=|$)/,
   backup: /^--(?:data-dir|backup-dir|with-v3)(?:=|$)/,
@@ -48,7 +48,7 @@ export function selectApi(line: readonly string[], env: Io['env']): ApiSelection
   }
   let found = findCommand(word, preferred);
   if (found === undefined) throw unknownCommandError(word, preferred, args[at - 1]);
-  // These flags select the v2 command of the same name, which predates the newer command.
+  // These flags select the v2 command of the same name.
   const v2Flags = V2_ONLY_FLAGS[found.name];
   if (v2Flags !== undefined && args.some((arg) => v2Flags.test(arg))) found = { ...found, generation: 2 };
   args[at] = found.name;
@@ -94,14 +94,9 @@ function findCommand(word: string, preferred: ApiVersion): { generation: ApiVers
   for (const generation of order) {
     if (listCommandNames(GROUPS_BY_API_VERSION[generation]).includes(word)) return { generation, name: word };
   }
-  for (const includesYielding of [false, true]) {
-    for (const generation of order) {
-      const groups = GROUPS_BY_API_VERSION[generation].filter(
-        (group) => includesYielding || !group.yieldsAbbreviations,
-      );
-      const name = resolveAbbreviation(listCommandNames(groups), word);
-      if (name !== undefined) return { generation, name };
-    }
+  for (const generation of order) {
+    const name = resolveAbbreviation(listCommandNames(GROUPS_BY_API_VERSION[generation]), word);
+    if (name !== undefined) return { generation, name };
   }
   return undefined;
 }

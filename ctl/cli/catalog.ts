@@ -166,7 +166,6 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
         'Lists the HTTPS certificates of load balancers with their expiry and status; imports and deletes certificates',
     },
     load: async () => (await import('../commands/certificates/command.ts')).addCertificateCommand,
-    yieldsAbbreviations: true,
   },
   {
     commands: {
@@ -184,7 +183,6 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
         'Creates, lists and revokes API tokens, and the join tokens with which agents and renderers enroll (see roster init)',
     },
     load: async () => (await import('../commands/tokens/command.ts')).addTokenCommands,
-    yieldsAbbreviations: true,
   },
   {
     commands: {
@@ -194,7 +192,6 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     },
     load: async () => (await import('../commands/contexts/command.ts')).addContextCommands,
     managesContexts: true,
-    yieldsAbbreviations: true,
   },
 ];
 

@@ -8,8 +8,6 @@ export interface CommandGroup {
   offline?: boolean;
   /** Set if the commands work on saved contexts, and must therefore run even if the current one is unusable. */
   managesContexts?: boolean;
-  /** Set for commands that share a prefix with an older one, which keeps its released abbreviations. */
-  yieldsAbbreviations?: boolean;
   /** Exit code for all errors, for commands in which the usual codes have a different meaning. */
   failure?: number;
 }

@@ -53,6 +53,6 @@ export async function resolveRevision(context: Context, at: string | undefined, 
 /** Creates the error for a flag that requires timestamps when the cluster does not record them. */
 export function noTimestampsError(flag: string): CommandError {
   const failure = new CommandError(`${flag}: this cluster does not record revision timestamps`);
-  failure.hint = 'timestamps require Roster 0.2.0 or later; use a revision from rosterctl history KEY instead';
+  failure.hint = 'etcd records no timestamps; use a revision from rosterctl history KEY instead';
   return failure;
 }

@@ -70,7 +70,7 @@ beforeAll(async () => {
     wireTraffic.set(from, (wireTraffic.get(from) ?? '') + chunk.toString('latin1'));
   });
   client = connect({ endpoints: [proxy.endpoint], timeoutMs: 60_000 });
-  const encryptArgs = ['config', 'seal', '--secret-key-file', secretKeyFile];
+  const encryptArgs = ['config', 'encrypt', '--secret-key-file', secretKeyFile];
   await ctl([...encryptArgs, '--new-key', 'k1']);
   await ctl([
     'config',

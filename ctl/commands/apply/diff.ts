@@ -20,7 +20,6 @@ import { AT_FLAG_HELP, resolveRevision } from '../../queries/at.ts';
 import { ensureTrailingSeparator } from '../../queries/children.ts';
 import { readPagesAtRevision } from '../../queries/historical-reads.ts';
 import { releaseToPairs, resolveRelease } from '../releases/releases.ts';
-import { diffRevisions } from './diff-revisions.ts';
 import { addMappingFlags, type MappingFlags, readPairs } from './mapping.ts';
 
 interface DiffFlags extends MappingFlags {
@@ -30,8 +29,6 @@ interface DiffFlags extends MappingFlags {
   at?: string;
   own?: boolean;
   keysOnly?: boolean;
-  from?: number;
-  to: number;
 }
 
 const EXIT_DIFFERENT = 1;
@@ -47,12 +44,6 @@ export function addDiffCommand(program: Command, context: Context): void {
   addMappingFlags(command)
     .option('--own', "include Roster's internal keys when comparing a single prefix")
     .option('--keys-only', 'hide values, which may contain secrets')
-    .option(
-      '--from <rev>',
-      'start revision to compare with --to (legacy; differences do not affect the exit code)',
-      createIntegerParser('from'),
-    )
-    .option('--to <rev>', 'end revision for --from; 0 for the latest', createIntegerParser('to'), 0)
     .addHelpText(
       'after',
       `
@@ -70,7 +61,6 @@ Examples:
 }
 
 async function diff(context: Context, args: readonly string[], flags: DiffFlags): Promise<void> {
-  if (flags.from !== undefined) return diffRevisions(context, args, { from: flags.from, to: flags.to });
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupportedFormatError(format);
   // A release given as the only argument is compared with the current keys.

@@ -15,16 +15,10 @@ const INPUT_BYTES_MAX = 8 * 2 ** 20;
 interface EncryptFlags {
   secretKeyFile?: string;
   newKey?: string;
-  open?: boolean;
   renew?: boolean;
 }
 
 const KEY_FILE_OPTION = ['--secret-key-file <file>', 'path to the key file (required)'] as const;
-const NEW_KEY_OPTION = [
-  '--new-key <name>',
-  'add a key to the key file, creating the file if needed; new values are encrypted with this key',
-] as const;
-const RENEW_OPTION = ['--renew', 're-encrypt every encrypted value in the input with the newest key'] as const;
 
 const ENCRYPT_HELP = `
 Reads the secret from standard input, or prompts for it on a terminal. The
@@ -34,8 +28,6 @@ applications pass the secretKeyFile option to client.config, and the renderer
 
 With -w json, prints {value}, or {file, key} for --new-key.
 ETCDCTL_WRITE_OUT is ignored.
-
-Alias: config seal (with --open, it is the same as config decrypt).
 
 Examples:
   $ rosterctl config encrypt --secret-key-file team.key --new-key k1
@@ -66,23 +58,26 @@ Example:
   $ rosterctl config reencrypt /config/web/ --secret-key-file team.key`;
 
 export function addEncryptionCommands(config: Command, context: Context): void {
-  // Ignore ETCDCTL_WRITE_OUT, because existing scripts that set it expect the bare value.
+  // Ignore ETCDCTL_WRITE_OUT, because scripts that set it for other commands expect the bare value here.
   const isJson = (): boolean =>
     context.globals.format === 'json' && config.getOptionValueSourceWithGlobals('writeOut') === 'cli';
   config
     .command('encrypt')
     .description('Encrypts a secret with a key file')
     .option(...KEY_FILE_OPTION)
-    .option(...NEW_KEY_OPTION)
-    .option(...RENEW_OPTION)
+    .option(
+      '--new-key <name>',
+      'add a key to the key file, creating the file if needed; new values are encrypted with this key',
+    )
+    .option('--renew', 're-encrypt every encrypted value in the input with the newest key')
     .addHelpText('after', ENCRYPT_HELP)
-    .action((flags: EncryptFlags) => run(context, flags, isJson()));
+    .action((flags: EncryptFlags) => run(context, 'encrypt', flags, isJson()));
   config
     .command('decrypt')
     .description('Decrypts encrypted values with a key file')
     .option(...KEY_FILE_OPTION)
     .addHelpText('after', DECRYPT_HELP)
-    .action((flags: EncryptFlags) => run(context, { ...flags, open: true }, isJson()));
+    .action((flags: EncryptFlags) => run(context, 'decrypt', flags, isJson()));
   config
     .command('reencrypt')
     .description('Re-encrypts the secrets under a prefix with the newest key')
@@ -94,15 +89,6 @@ export function addEncryptionCommands(config: Command, context: Context): void {
       const { reencrypt } = await import('./reencrypt.ts');
       await reencrypt(context, prefix, await readSecretKeys(requireKeyFile(flags)), flags.plan === true);
     });
-  // This is a separate command rather than a commander alias because only `seal` accepts --open.
-  config
-    .command('seal', { hidden: true })
-    .description('Alias for config encrypt and config decrypt')
-    .option(...KEY_FILE_OPTION)
-    .option(...NEW_KEY_OPTION)
-    .option('--open', 'decrypt the input, like config decrypt')
-    .option(...RENEW_OPTION)
-    .action((flags: EncryptFlags) => run(context, flags, isJson()));
 }
 
 function requireKeyFile({ secretKeyFile }: EncryptFlags): string {
@@ -110,13 +96,16 @@ function requireKeyFile({ secretKeyFile }: EncryptFlags): string {
   return secretKeyFile;
 }
 
-async function run(context: Context, flags: EncryptFlags, isJson: boolean): Promise<void> {
-  const { newKey, open, renew } = flags;
+async function run(
+  context: Context,
+  command: 'encrypt' | 'decrypt',
+  flags: EncryptFlags,
+  isJson: boolean,
+): Promise<void> {
+  const { newKey, renew } = flags;
   const file = requireKeyFile(flags);
-  const modes = Object.entries({ '--new-key': newKey, '--open': open, '--renew': renew })
-    .filter(([, value]) => value !== undefined)
-    .map(([flag]) => flag);
-  if (modes.length > 1) throw new CommandError(`${modes.join(' and ')} cannot be used together`, Exit.BAD_ARGUMENTS);
+  if (newKey !== undefined && renew === true)
+    throw new CommandError('--new-key and --renew cannot be used together', Exit.BAD_ARGUMENTS);
   if (newKey !== undefined) {
     await addSecretKey(file, newKey);
     const text = `Wrote ${file}. Copy it to each host that needs to decrypt secrets.\nNever put it in the store.`;
@@ -124,7 +113,7 @@ async function run(context: Context, flags: EncryptFlags, isJson: boolean): Prom
     return;
   }
   const keys = await readSecretKeys(file);
-  const isEncrypting = modes.length === 0;
+  const isEncrypting = command === 'encrypt' && renew !== true;
   const input = await readInput(context.io, isEncrypting ? 'Secret to encrypt: ' : 'Encrypted value: ');
   if (isEncrypting) {
     const value = keys.encrypt(parseSecret(input));
@@ -132,8 +121,8 @@ async function run(context: Context, flags: EncryptFlags, isJson: boolean): Prom
     return;
   }
   if (!containsCiphertext(input)) throw new CommandError('the input contains no encrypted values', Exit.ERROR);
-  const output = open === true ? keys.decrypt(input) : keys.reencrypt(input);
-  if (open === true && output === input) {
+  const output = command === 'decrypt' ? keys.decrypt(input) : keys.reencrypt(input);
+  if (command === 'decrypt' && output === input) {
     throw new CommandError(`to decrypt {cipher} values, add a line "cipher PASSWORD" to ${file}`, Exit.ERROR);
   }
   if (!isJson) {

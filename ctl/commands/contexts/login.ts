@@ -134,9 +134,7 @@ async function verifyCredentials(context: Context, target: SavedContext, credent
 }
 
 function createNoExchangeError(): CommandError {
-  const error = new CommandError(
-    'login never saves a password, and exchanging it for a token requires Roster 0.4.0 or later on every member',
-  );
+  const error = new CommandError('login never saves a password, and this cluster cannot exchange it for a token');
   error.hint = 'set ETCDCTL_USER and ETCDCTL_PASSWORD instead of logging in, or log in with --cert and --key';
   return error;
 }

@@ -120,7 +120,7 @@ function describeVersions(examined: readonly EndpointReport[]): Note[] {
   const clusterVersion = examined
     .map(({ status }) => status?.roster?.clusterRelease)
     .find((release) => release !== undefined);
-  const featureSet = clusterVersion === undefined ? '' : ` with the ${clusterVersion || '0.1.0'} feature set`;
+  const featureSet = clusterVersion ? ` with the ${clusterVersion} feature set` : '';
   const [oldest] = running;
   return [
     { severity: 'note', text: `the cluster is running Roster ${running.join(' and ')}${featureSet}`, remedy: '' },

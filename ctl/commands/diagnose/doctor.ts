@@ -16,7 +16,7 @@ import { type CertificateChecks, checkCertificates } from './certificate-checks.
 import { type ClusterReport, collectFindings, type EndpointReport } from './findings.ts';
 import { checkHosts } from './host-checks.ts';
 import { checkNodes } from './node-checks.ts';
-import { isRoster, parseMemberReadiness, parseProblems, parseProductionSettings } from './problems.ts';
+import { parseMemberReadiness, parseProblems, parseProductionSettings } from './problems.ts';
 import { checkProduction, formatChecklist } from './production.ts';
 import { checkRollouts } from './rollout-checks.ts';
 import { checkTemplates } from './template-checks.ts';
@@ -79,11 +79,6 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   else {
     const reached = new Set(examined.flatMap(({ status }) => status?.header?.member_id ?? []));
     printFindings(context, found, reached.size, members.length);
-    const older = examined.filter(({ problems }) => problems === 'older').map(({ endpoint }) => endpoint);
-    if (older.length > 0) {
-      const what = 'disk space, certificate and address checks';
-      context.print(`Skipped the ${what} for ${older.join(', ')}: they require a newer Roster version.`);
-    }
     if (upgrade) context.print(hasErrors ? UPGRADE_NOT_READY_MESSAGE : UPGRADE_READY_MESSAGE);
     if (production) context.print(['', 'Production checklist:', ...formatChecklist(checklist)].join('\n'));
   }
@@ -155,7 +150,6 @@ async function probeEndpoint(context: Context, endpoint: string): Promise<Endpoi
   examined.settings = parseProductionSettings(metrics);
   examined.readiness = parseMemberReadiness(metrics);
   if (roster !== undefined) examined.release = `Roster ${roster.release}`;
-  else if (isRoster(metrics)) examined.release = 'Roster 0.1.0';
   examined.clockSkewMs = await measureClockSkew(context, endpoint);
   return examined;
 }

@@ -80,7 +80,7 @@ export function addFailingCommand(program: Command, context: Context): void {
     .description('Lists unhealthy services and failed files, with the cause')
     .addHelpText(
       'after',
-      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted, paused and blocked rollouts,\nand the unhealthy or crashing instances of rollout groups. A service name also\nselects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable include files. A conflict is not listed once the instances that lose it\nare drained, so drain the old service when you move a route. A released prefix\nwhose keys were all deleted is listed while instances keep its last values.\nIt also lists certificates that are missing, expired, overdue for renewal or not\nserved by the proxy. Without a service name, it adds unusable certificates, and\ncertificate records that a renderer cannot read.\nRoutes and instances that fail real requests at a load balancer are listed too.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+      '\nFile failures require a renderer that runs with --publish.\nAlso lists unreachable nodes, held instances, stale readers, agent problems\nsuch as invalid definitions, services that have no instances although a\nrenderer uses them, halted, paused and blocked rollouts,\nand the unhealthy or crashing instances of rollout groups. A service name also\nselects the group of that name.\nRoutes that are invalid, rejected, over the limit or in conflict are listed too,\nas are routes that answer 503 although they have registered instances, and\nunusable include files. A conflict is not listed once the instances that lose it\nare drained, so drain the old service when you move a route. A released prefix\nwhose keys were all deleted is listed while instances keep its last values.\nIt also lists certificates that are missing, expired, overdue for renewal or not\nserved by the proxy. Without a service name, it adds unusable certificates, and\ncertificate records that a renderer cannot read.\nRoutes and instances that fail real requests at a load balancer are listed too.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
     )
     .action((service: string | undefined) => listFailures(context, service));
 }
@@ -122,7 +122,7 @@ export async function listFailures(context: Context, service: string | undefined
     ...groups.flatMap((group) => findRolloutIssues(group, instances)),
     ...(await findIgnoredDeletions(context, service)).map(toDeletionIssue),
   ];
-  // An unknown service is only a warning, because an older agent with a different prefix or layout leaves no trace of a
+  // An unknown service is only a warning, because an agent with a different prefix or layout may leave no trace of a
   // healthy service.
   const isFound = issues.length > 0 || groups.length > 0;
   if (service !== undefined && isComplete(service) && !isFound && !isKnownService(view, service)) {
@@ -282,9 +282,7 @@ function parseInstanceFailure(key: string, text: string): Issue | undefined {
   const record = parseFailureRecord(text);
   if (record === undefined) return undefined;
   const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
-  const { agent, address, since, checks } = record;
-  // Version 0.2.0 agents ignore --hostname when they set `host`.
-  const host = agent || record.host;
+  const { agent: host, address, since, checks } = record;
   const reasons = checks.map(({ check, output }) => `${check}: ${output}`);
   return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
 }

@@ -22,8 +22,8 @@ export interface EndpointReport {
   release?: string | undefined;
   /** The endpoint's clock offset from the local clock. */
   clockSkewMs?: number | undefined;
-  /** Problems that the member reports about itself. `older` or undefined if it does not support reporting. */
-  problems?: readonly MemberProblem[] | 'older' | undefined;
+  /** Problems that the member reports about itself. Undefined for etcd, or if its metrics are unreadable. */
+  problems?: readonly MemberProblem[] | undefined;
   settings?: Partial<ProductionSettings>;
   readiness?: MemberReadiness | undefined;
 }
@@ -67,7 +67,6 @@ export function collectFindings(report: ClusterReport): DiagnosticFinding[] {
     checkLeadership,
     checkAlarms,
     collectReportedProblems,
-    findUncheckedPeerPorts,
     checkReads,
     checkQuotas,
     checkVersions,
@@ -126,18 +125,6 @@ function checkReachability({ members, examined }: ClusterReport): DiagnosticFind
     found.push(warningFinding(text, 'Add or remove a member so that the number of voters is odd.'));
   }
   return found;
-}
-
-/** Before 0.3.0, members do not report whether their peer port accepts user certificates. */
-function findUncheckedPeerPorts(examination: ClusterReport): DiagnosticFinding[] {
-  return listReachableEndpoints(examination).flatMap(({ endpoint, status, release = '' }) => {
-    const member = examination.members.find(({ ID }) => ID === status.header?.member_id);
-    if (!/^Roster 0\.[12]\./.test(release) || !member?.peerURLs.some((url) => url.startsWith('https:'))) return [];
-    return warningFinding(
-      `${endpoint} runs ${release}, which cannot report whether its peer port accepts user certificates`,
-      'Check that the CA in --peer-trusted-ca-file signs only member certificates (docs/tls.md), or upgrade.',
-    );
-  });
 }
 
 function checkLeadership(report: ClusterReport): DiagnosticFinding[] {
@@ -200,8 +187,7 @@ function checkAlarms(report: ClusterReport): DiagnosticFinding[] {
  */
 function collectReportedProblems({ examined }: ClusterReport): DiagnosticFinding[] {
   const found = new Map<string, { readonly by: string[]; readonly problem: MemberProblem }>();
-  for (const { endpoint, problems } of examined) {
-    if (typeof problems !== 'object') continue;
+  for (const { endpoint, problems = [] } of examined) {
     for (const problem of problems) {
       const known = found.get(problem.text);
       if (known === undefined) found.set(problem.text, { by: [endpoint], problem });

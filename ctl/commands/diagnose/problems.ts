@@ -7,11 +7,9 @@ export interface MemberProblem {
   readonly remedy: string;
 }
 
-/**
- * Returns `older` for a Roster version that predates problem reporting, and undefined for other servers such as etcd.
- */
-export function parseProblems(metrics: string): readonly MemberProblem[] | 'older' | undefined {
-  if (!/^roster_member_problems /m.test(metrics)) return isRoster(metrics) ? 'older' : undefined;
+/** Returns undefined for other servers, such as etcd. */
+export function parseProblems(metrics: string): readonly MemberProblem[] | undefined {
+  if (!/^roster_member_problems /m.test(metrics)) return undefined;
   return [...metrics.matchAll(/^roster_member_problem\{(.*)\} 1$/gm)].map(([, labels]) => {
     const { severity, text = '', remedy = '' } = parseLabels(labels!);
     return { severity: severity === 'wrong' ? 'wrong' : 'warning', text, remedy };
@@ -21,11 +19,6 @@ export function parseProblems(metrics: string): readonly MemberProblem[] | 'olde
 export function parseProductionSettings(metrics: string): Partial<ProductionSettings> {
   const lines = metrics.matchAll(new RegExp(`^${PRODUCTION_SETTING_METRIC}\\{(.*)\\} (\\d)$`, 'gm'));
   return Object.fromEntries([...lines].map(([, labels, value]) => [parseLabels(labels!).name, value === '1']));
-}
-
-/** Whether the metrics come from a Roster server. */
-export function isRoster(metrics: string): boolean {
-  return /^roster_store_/m.test(metrics);
 }
 
 /** Metrics to check before stopping a member. A field is undefined if the member does not report it, or has not yet. */

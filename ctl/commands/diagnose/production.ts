@@ -26,7 +26,7 @@ const CHECKS = {
 } as const;
 
 const UNKNOWN_RESULT: ProductionCheckResult = { result: 'unknown' };
-const UNKNOWN_REMEDY = 'This check needs an answer from members that run Roster 0.3 or later.';
+const UNKNOWN_REMEDY = 'This check needs an answer from Roster members. Check that every member is reachable.';
 
 const passIf = (condition: boolean): ProductionCheckResult => ({ result: condition ? 'pass' : 'fail' });
 

@@ -20,7 +20,6 @@ import { encodeJsonKey } from '../../output/text.ts';
 import { formatLongTime } from '../../output/time.ts';
 import { noTimestampsError, parseTimeFlag } from '../../queries/at.ts';
 import { fetchCompactRevision } from '../../queries/historical-reads.ts';
-import { formatHistoryLines } from './history-lines.ts';
 import { formatHistoryTable } from './history-table.ts';
 import { printReleases } from './releases.ts';
 import { type ChangeWithValue, fetchValues } from './values.ts';
@@ -62,8 +61,7 @@ The table lists the newest change first. "(unverified)" marks a name that the
 client reported without authenticating. Compaction removes all but the latest
 change to each key. etcd does not record authors or timestamps.
 
-JSON output lists the newest change last. Piped output for a single key has one
-line per change, also with the newest last; use -w table to get the table.
+In scripts, use -w json, which lists the newest change last.
 
 Examples:
   $ rosterctl history /app/port                # who changed this last?
@@ -84,8 +82,7 @@ async function history(context: Context, args: readonly string[], flags: History
   }
   const range = resolveRange(name, flags);
   const withKeys = isRange(range);
-  const isTable = format === 'table' || (format === 'simple' && !usesLegacyFormat(context, range, flags));
-  const found = await fetchChanges(context, range, flags, isTable);
+  const found = await fetchChanges(context, range, flags, format !== 'json');
   const changes: readonly ChangeWithValue[] =
     flags.keysOnly === true ? found.changes : await fetchValues(context, found.changes);
   if (format === 'json') {
@@ -95,11 +92,8 @@ async function history(context: Context, args: readonly string[], flags: History
     context.print(JSON.stringify({ key: encodeJsonKey(name), compactRevision, changes: rows, ...next }));
     return;
   }
-  const lines = isTable
-    ? formatHistoryTable(changes, getTerminalWidth(context), withKeys)
-    : formatHistoryLines(changes);
-  for (const line of lines) context.print(line);
-  await printNotes(context, args, flags, found, isTable);
+  for (const line of formatHistoryTable(changes, getTerminalWidth(context), withKeys)) context.print(line);
+  await printNotes(context, args, flags, found);
 }
 
 interface HistoryResult {
@@ -151,7 +145,6 @@ async function printNotes(
   args: readonly string[],
   flags: HistoryFlags,
   { changes, next }: HistoryResult,
-  isTable: boolean,
 ): Promise<void> {
   const name = args[0] ?? '';
   if (isTerminal(context)) {
@@ -163,8 +156,7 @@ async function printNotes(
     }
   }
   if (next !== '') {
-    // Omit the hint for scripts that pass an explicit limit.
-    if (isTable || !flags.limit) context.warn(`to see older changes, add --cursor ${next}, or --limit 0 for all`);
+    context.warn(`to see older changes, add --cursor ${next}, or --limit 0 for all`);
     return;
   }
   if (flags.since !== undefined) {
@@ -186,9 +178,6 @@ async function printNotes(
 }
 
 const isTerminal = ({ io }: Context): boolean => (io.stdout as { isTTY?: boolean }).isTTY === true;
-/** Whether the output is piped and the invocation uses only arguments that version 0.1.0 supported. */
-const usesLegacyFormat = (context: Context, range: RequestRange, { limit: _limit, ...others }: HistoryFlags): boolean =>
-  !isTerminal(context) && !isRange(range) && Object.values(others).every((flag) => flag === undefined);
 const isRange = ({ range_end }: RequestRange): boolean => range_end !== '';
 
 function resolveRange(name: string, { prefix }: HistoryFlags): RequestRange {

@@ -14,7 +14,6 @@ const BYTES_MAX = 64 * 1024 * 1024;
 export interface ChangeWithValue extends HistoryRecord {
   readonly value?: Uint8Array;
   readonly version?: number;
-  readonly lease?: bigint;
 }
 
 export async function fetchValues(context: Context, changes: readonly HistoryRecord[]): Promise<ChangeWithValue[]> {
@@ -30,14 +29,14 @@ export async function fetchValues(context: Context, changes: readonly HistoryRec
       const change = changes[index]!;
       const pair = change.type === 'put' ? await readWrittenPair(context, change, getCompactRevision) : undefined;
       if (pair === undefined) continue;
-      const { value, version, lease } = pair;
+      const { value, version } = pair;
       bytes += value.length;
       if (bytes > BYTES_MAX) {
         const failure = new CommandError('the values of these changes exceed 64 MiB');
         failure.hint = 'use a smaller --limit or --keys-only';
         throw failure;
       }
-      results[index] = { ...change, value, version, lease };
+      results[index] = { ...change, value, version };
     }
   };
   await Promise.all(Array.from({ length: READ_CONCURRENCY }, runWorker));

@@ -109,7 +109,7 @@ async function copyUser(
   }
 }
 
-/** Whether the cluster accepts a hash in place of a password. Older members would set an empty password. */
+/** Whether the cluster accepts a hash in place of a password. etcd before 3.5 would set an empty password. */
 async function supportsPasswordHashes({ client, name, call }: MigrationSide): Promise<boolean> {
   const versions = await Promise.all(name.split(',').map((endpoint) => client.status(endpoint.trim(), call)));
   return versions.every(({ version }) => {

@@ -2,7 +2,7 @@
  * Implements `--promote-after`: monitors a canary and either promotes it after a healthy period or aborts it. The
  * canary record is attached to this command's lease, so the canary ends if the command dies.
  */
-import { type Command, Option } from 'commander';
+import type { Command } from 'commander';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -17,8 +17,6 @@ const LEASE_SECONDS = 15;
 export interface AutoPromoteFlags {
   canary?: string;
   promoteAfter?: string;
-  /** The former name of --promote-after. */
-  everyoneAfter?: string;
   check?: string;
   allowUnconfirmed?: boolean;
   /** False with --no-service. */
@@ -35,22 +33,17 @@ export function addAutoPromoteFlags(command: Command): Command {
   return command
     .option(
       '--promote-after <duration>',
-      'promote the canary once it has been healthy this long, such as 10m; otherwise abort it (alias: --everyone-after)',
+      'promote the canary once it has been healthy this long, such as 10m; otherwise abort it',
     )
     .option('--check <command>', 'with --promote-after: run this shell command every 10s; abort if it fails')
     .option('--service <name>', "with --promote-after: abort if this service fails its health check on a canary's node")
     .option('--no-service', 'with --promote-after: ignore the health checks of services')
-    .option('--allow-unconfirmed', 'with --promote-after: accept canaries whose reload is sent but not confirmed')
-    .addOption(new Option('--everyone-after <duration>', 'alias for --promote-after').hideHelp());
+    .option('--allow-unconfirmed', 'with --promote-after: accept canaries whose reload is sent but not confirmed');
 }
 
 /** Returns undefined if the flag is not set. Throws a CommandError for an invalid combination of flags. */
 export function parseAutoPromoteFlags(flags: AutoPromoteFlags): AutoPromoteSettings | undefined {
-  const { canary, promoteAfter, everyoneAfter, check, service } = flags;
-  if (promoteAfter !== undefined && everyoneAfter !== undefined) {
-    throw new CommandError('--everyone-after is an alias of --promote-after; specify only one', Exit.BAD_ARGUMENTS);
-  }
-  const after = promoteAfter ?? everyoneAfter;
+  const { canary, promoteAfter: after, check, service } = flags;
   for (const [name, value] of Object.entries({ check, service })) {
     if (value !== undefined && after === undefined)
       throw new CommandError(`--${name} requires --promote-after`, Exit.BAD_ARGUMENTS);
@@ -60,11 +53,10 @@ export function parseAutoPromoteFlags(flags: AutoPromoteFlags): AutoPromoteSetti
   if (flags.allowUnconfirmed && after === undefined)
     throw new CommandError('--allow-unconfirmed requires --promote-after', Exit.BAD_ARGUMENTS);
   if (after === undefined) return undefined;
-  const flag = promoteAfter === undefined ? '--everyone-after' : '--promote-after';
-  if (canary === undefined) throw new CommandError(`${flag} requires --canary`, Exit.BAD_ARGUMENTS);
+  if (canary === undefined) throw new CommandError('--promote-after requires --canary', Exit.BAD_ARGUMENTS);
   const periodMs = parseDuration(after);
   if (periodMs === undefined || periodMs <= 0)
-    throw new CommandError(`${flag} ${after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
+    throw new CommandError(`--promote-after ${after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
   return { periodMs, check, service };
 }
 

@@ -68,7 +68,6 @@ export interface PublishFlags extends PrintFlags {
   allowEmpty?: boolean;
   canary?: string;
   promoteAfter?: string;
-  everyoneAfter?: string;
   check?: string;
   allowUnconfirmed?: boolean;
 }
@@ -306,7 +305,7 @@ async function resolveSelector(
 /** A program that rejects a reload stays healthy with its old configuration, which would promote a bad release. */
 function assertPromotable(canaries: readonly Subscriber[], flags: PublishFlags): void {
   const names = canaries.filter(({ isUnconfirmed }) => isUnconfirmed).map(({ name }) => name);
-  const isAutomatic = (flags.promoteAfter ?? flags.everyoneAfter) !== undefined;
+  const isAutomatic = flags.promoteAfter !== undefined;
   if (!isAutomatic || names.length === 0 || flags.check !== undefined || flags.allowUnconfirmed) return;
   const failure = new CommandError(
     `nothing was published, because these canaries cannot confirm a reload:\n  ${sanitizeForTerminal(formatNameList(names))}`,

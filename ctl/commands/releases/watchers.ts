@@ -51,6 +51,6 @@ export function describeWatchers({ service, loadBalancers, exempt }: ServiceWatc
   if (exempt.length === 0) return `${watching}.`;
   return (
     `${watching}, but failures of ${formatNameList(exempt)} halt nothing.\n` +
-    '  The cause is --ignore-failing-requests, an older version or a missing permission.'
+    '  The cause is --ignore-failing-requests or a missing permission.'
   );
 }

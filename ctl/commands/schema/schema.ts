@@ -218,7 +218,7 @@ function rejectServicePrefix(prefix: ByteString, leased: ByteString | undefined)
   throw failure;
 }
 
-/** Whether the store enforces schemas. etcd and Roster 0.1.0 treat a schema like any other key. */
+/** Whether the store enforces schemas. etcd treats a schema like any other key. */
 async function supportsSchemaValidation({ client, call, globals }: Context): Promise<boolean> {
   const status = await Promise.any(globals.endpoints.map((endpoint) => client.status(endpoint, call))).catch(() => {});
   // With auth enabled, etcd returns its status only to root.

@@ -14,7 +14,7 @@ export function addNodeCommand(program: Command, context: Context): void {
     node,
     'list',
     'Lists nodes with their versions and status',
-    'A node that vanished stays listed as unreachable for up to three days. The\nstatus is unknown if the node has no record, as with agents before 0.3.0.\nExits with code 0 whatever the status.',
+    'A node that vanished stays listed as unreachable for up to three days. The\nstatus is unknown if the node does not report itself.\nExits with code 0 whatever the status.',
   ).action((flags: PrefixFlags) => listNodes(context, flags));
   addWaitFlags(
     addSubcommand(

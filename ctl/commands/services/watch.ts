@@ -55,7 +55,7 @@ function explainRemoval({ state, keys, override, lease }: InstanceStatus, wasMar
   if (state === 'expired' || state === 'held') return 'forgotten after it expired';
   if (keys.length === 0 && override.state !== undefined) return 'its override was deleted';
   if (keys.length > 0 && lease === '0') return 'its key was deleted';
-  // Only healthy instances have hold markers, and only with agent version 0.3.0 or later.
+  // Only healthy instances have hold markers.
   if (state === 'up' && wasMarked) return 'deregistered';
   return `deregistered or expired while ${state === 'maintenance' ? 'in ' : ''}${STATE_LABELS[state]}`;
 }

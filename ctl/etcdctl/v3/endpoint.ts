@@ -164,7 +164,7 @@ function formatStatusFields({ endpoint, answer: status }: EndpointResult<StatusR
   ];
 }
 
-/** Formats the Roster version and commit. Returns `-` for etcd and Roster 0.1.0. */
+/** Formats the Roster version and commit. Returns `-` for etcd. */
 function formatVersion({ roster }: StatusResponse): string {
   if (roster === undefined) return '-';
   return roster.commit === '' ? roster.release : `${roster.release} (${roster.commit})`;

@@ -44,7 +44,7 @@ export async function fetchMemberVersion(context: Context, endpoint: string): Pr
   return context.client.status(endpoint, context.call).then(formatServerVersion, () => 'unknown');
 }
 
-/** Returns a string such as `Roster 0.2.0`, or the etcd API version for other servers, including Roster 0.1.0. */
+/** Returns a string such as `Roster 0.6.0`, or the etcd API version for other servers. */
 function formatServerVersion({ version, roster }: StatusResponse): string {
   return roster === undefined ? version : `Roster ${roster.release}`;
 }

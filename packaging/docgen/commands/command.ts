@@ -25,7 +25,6 @@ export interface CommandDoc {
   readonly name: string;
   readonly usage: readonly string[];
   readonly summary: string;
-  readonly isHidden?: boolean;
   readonly operands?: readonly { readonly name: string; readonly description: string }[];
   /** Additional help text. Indented lines are preformatted. */
   readonly details?: string;

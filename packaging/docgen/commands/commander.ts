@@ -19,7 +19,6 @@ export function readCommand(command: Command, name: string, findVariable?: Varia
     name,
     usage: [`${name} ${command.usage()}`.trim()],
     summary: command.description(),
-    isHidden: command.parent?.createHelp().visibleCommands(command.parent).includes(command) === false,
     operands: command.registeredArguments
       .filter(({ description }) => description !== '')
       .map((argument) => ({ name: argument.name(), description: argument.description })),

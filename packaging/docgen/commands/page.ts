@@ -28,7 +28,7 @@ function formatLink({ name }: CommandDoc): string {
 }
 
 function formatCommand(command: CommandDoc): string[] {
-  const { name, usage, summary, isHidden, operands = [], details = '', variables = {} } = command;
+  const { name, usage, summary, operands = [], details = '', variables = {} } = command;
   const operandRows = operands.map((operand) => [formatCode(operand.name), formatSentence(operand.description)]);
   const variableRows = Object.entries(variables).map(([variable, text]) => [
     formatCode(variable),
@@ -36,7 +36,7 @@ function formatCommand(command: CommandDoc): string[] {
   ]);
   return [
     `## ${name}`,
-    `${isHidden ? '**Hidden.** ' : ''}${formatSentence(summary)}`,
+    formatSentence(summary),
     formatCodeBlock('text', usage.join('\n')),
     operandRows.length > 0 ? formatTable(['Argument', 'Description'], operandRows) : '',
     ...formatDetails(details),

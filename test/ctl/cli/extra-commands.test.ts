@@ -114,7 +114,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     await runOk('del /brief');
   });
 
-  it('diff --from lists the keys that changed between two revisions', async () => {
+  it('diff --rev1 lists the keys that changed between two revisions', async () => {
     const from = await currentRevision();
     await runOk('put /d/new 1');
     await runOk('put /app/name market');
@@ -122,16 +122,29 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     await runOk('put /app/web/1/addr x');
     const to = await currentRevision();
     await runOk('put /d/later 1');
-    const all = `+ /d/new "1"\n~ /app/name "shop" -> "market"\n- /app/db/host "a"\n`;
-    const sortLines = (text: string) => text.trim().split('\n').sort();
-    expect(sortLines(await runOk(`diff --from ${from} --to ${to}`))).toEqual(sortLines(all));
-    expect(await runOk(`diff --from ${from} --to ${to} /d/`)).toBe('+ /d/new "1"\n');
-    expect(await runOk(`diff --from ${from} /d/`)).toBe('+ /d/later "1"\n+ /d/new "1"\n');
-    expect(await runOk(`diff --from ${to} --to ${to}`)).toBe('');
-    expect(JSON.parse(await runOk(`diff --from ${from} --to ${to} -w json /d/`))).toEqual([
-      { change: '+', key: '/d/new', from: '', to: '"1"' },
-    ]);
-    expect((await ctl(`diff --from ${to} --to ${from}`)).code).toBe(2);
+    const listChanges = async (...args: string[]) => {
+      const rows: { key: string }[] = JSON.parse((await ctl(['diff', '-w', 'json', ...args])).stdout);
+      return rows.map(({ key }) => key);
+    };
+    const revisions = ['--rev1', `${from}`, '--rev2', `${to}`];
+    expect(await listChanges('', ...revisions)).toEqual(['/app/db/host', '/app/name', '/d/new']);
+    expect(await listChanges('/d/', ...revisions)).toEqual(['/d/new']);
+    expect(await listChanges('/d/', '--rev1', `${from}`)).toEqual(['/d/later', '/d/new']);
+    expect(await ctl(`diff --from ${from} /d/`)).toMatchObject({
+      code: 2,
+      stdout: '',
+      stderr: expect.stringContaining('unknown flag: --from'),
+    });
+  });
+
+  it.each([
+    ['to', ['token', 'top']],
+    ['lo', ['lock', 'login', 'logout']],
+    ['con', ['config', 'context']],
+  ])('rejects the ambiguous abbreviation %s, and lists the candidates', async (word, candidates) => {
+    const { code, stdout, stderr } = await ctl(word);
+    expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
+    for (const name of candidates) expect(stderr).toContain(`\t${name}\n`);
   });
 
   it('history lists the changes to a key', async () => {
@@ -140,15 +153,9 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     await runOk('del /h');
     await runOk('put /h three');
     const text = await runOk('history /h');
-    expect(text.replace(/\d+(?=:| created)/g, 'N')).toBe(
-      'revision N: created: "one"\nrevision N: put, version 2: "two"\nrevision N: deleted\nrevision N: created: "three"\n'.replace(
-        'version 2:',
-        'version N:',
-      ),
-    );
-    expect((await runOk('history /h --limit 1')).split('\n').length).toBe(2);
+    expect(text).toMatch(/^REVISION.*\n.*\+ "three"\n.*- deleted\n.*~ "two"\n.*\+ "one"\n$/);
+    expect(await runOk('history /h -w table')).toBe(text);
     await runOk('del /h');
-    expect((await runOk('history /h')).trim().split('\n').at(-1)).toContain('deleted');
     const { changes } = JSON.parse(await runOk('history /h -w json'));
     expect(changes.map(({ type }: { type: string }) => type)).toEqual(['PUT', 'PUT', 'DELETE', 'PUT', 'DELETE']);
     const missing = await ctl('history /never');

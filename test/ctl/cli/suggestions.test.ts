@@ -99,7 +99,7 @@ it('suggests commands with the exact node name', () =>
   forHostileNames(async (node) => {
     const key = formatNodeKey({ node, process: 'renderer', isLiveness: false });
     await ctl('put', '/services/web/a', '10.0.0.7:80');
-    await ctl('put', key, '{"role":"renderer","version":"0.3.0","uses":["web"]}');
+    await ctl('put', key, '{"role":"renderer","version":"0.5.0","uses":["web"]}');
     const found = await collectSuggestions([
       'service',
       'wait',

@@ -114,7 +114,7 @@ describe('non-UTF-8 bytes', () => {
     expect(await runOk(['get', fe, ff])).toEqual(latin1('k\xfe\none\n'));
     expect(await runOk(['get', fe, '--prefix', '--keys-only'])).toEqual(latin1('k\xfe\n\n'));
     expect(await runOk(['get', ff, '--from-key', '--limit', '1'])).toEqual(latin1('k\xff\ntwo\n'));
-    expect((await runOk(['history', ff])).toString()).toMatch(/created: "two"/);
+    expect((await runOk(['history', ff])).toString()).toMatch(/\+ "two"/);
     expect(await runOk(['du', ff])).toEqual(latin1('total, 0, 0 B, 0 B\n'));
     expect((await runOk(['du', '-w', 'json'])).toString()).toContain('"name":"base64:a/8="');
     expect(await runOk(['watch', ff, '--rev', '1'], undefined, latin1('two\n'))).toEqual(latin1('PUT\nk\xff\ntwo\n'));

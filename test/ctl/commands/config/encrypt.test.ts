@@ -52,7 +52,6 @@ describe('rosterctl config encrypt and config decrypt', () => {
     const value = await run('p4ss', 'encrypt');
     expect(value).toMatch(/^sealed\(/);
     expect(await run(value, 'decrypt')).toBe('p4ss\n');
-    expect(await run(value, 'seal', '--open')).toBe('p4ss\n');
   });
 
   it('re-encrypt values with the newest key', async () => {
@@ -73,42 +72,24 @@ describe('rosterctl config encrypt and config decrypt', () => {
     ['decrypt', SPRING.value, 1, 'to decrypt {cipher} values, add a line "cipher PASSWORD"'],
     ['decrypt --renew', '', 1, 'unknown flag: --renew'],
     ['decrypt --new-key k2', '', 1, 'unknown flag: --new-key'],
-    ['seal --open --renew', '', 128, '--open and --renew cannot be used together'],
+    ['seal', 'p4ss', 1, 'unknown command "seal"'],
   ])('reject config %s with the input %j', async (line, stdin, code, text) => {
     const { config } = await setUpKeyFile();
     expect(await config(line, stdin)).toEqual({ code, stdout: '', stderr: expect.stringContaining(text) });
   });
 
-  it.each(['encrypt', 'decrypt', 'seal'])('require a key file for config %s', async (name) => {
+  it.each(['encrypt', 'decrypt'])('require a key file for config %s', async (name) => {
     expect(await rosterctl(['config', name])).toMatchObject({
       code: 128,
       stderr: 'Error: --secret-key-file is required\n',
     });
   });
 
-  it.each(['encrypt', 'seal'])('are suggested when config %s receives an encrypted value', async (name) => {
+  it('are suggested when config encrypt receives an encrypted value', async () => {
     const { config } = await setUpKeyFile();
-    expect(await config(name, (await config('encrypt', 'p4ss')).stdout)).toMatchObject({
+    expect(await config('encrypt', (await config('encrypt', 'p4ss')).stdout)).toMatchObject({
       code: 1,
       stderr: 'Error: the input is already encrypted; use config encrypt --renew or config decrypt\n',
     });
-  });
-});
-
-describe('the config seal alias', () => {
-  it('is interchangeable with config encrypt and config decrypt, even when abbreviated', async () => {
-    const { config } = await setUpKeyFile();
-    expect((await config('decrypt', (await config('seal', 'one')).stdout)).stdout).toBe('one\n');
-    const encrypted = (await config('encrypt', 'two')).stdout;
-    expect((await config('seal --open', encrypted)).stdout).toBe('two\n');
-    expect((await config('sea --open=true', encrypted)).stdout).toBe('two\n');
-  });
-
-  it('is mentioned once in the help', async () => {
-    const help = async (...path: string[]) => (await rosterctl(['config', ...path, '--help'])).stdout;
-    const pages = [await help(), await help('encrypt'), await help('decrypt')];
-    for (const name of ['encrypt', 'decrypt']) expect(pages[0]).toMatch(new RegExp(`^ {2}${name} `, 'm'));
-    expect(pages.map((page) => page.match(/\bseal\b/g)?.length ?? 0)).toEqual([0, 1, 0]);
-    expect(await help('seal')).toContain('--open');
   });
 });

@@ -17,7 +17,7 @@ const buildStatus = (id: number, overrides: Partial<StatusResponse> = {}): Statu
   leader: 1n,
   raftIndex: 5_000,
   raftAppliedIndex: 5_000,
-  roster: { release: '0.2.0', commit: 'abc', clusterRelease: '0.2.0' },
+  roster: { release: '0.6.0', commit: 'abc', clusterRelease: '0.6.0' },
   ...overrides,
 });
 
@@ -32,7 +32,7 @@ const buildExamined = (id: number, overrides: Partial<EndpointReport> = {}): End
   endpoint: `m${id}:1`,
   alarms: [],
   status: buildStatus(id),
-  release: 'Roster 0.2.0',
+  release: 'Roster 0.6.0',
   readiness: upgradeStatus,
   ...overrides,
 });
@@ -51,8 +51,8 @@ describe('doctor --before-upgrade', () => {
   it('reports the version, last snapshot and downgrade path of a healthy cluster', () => {
     expect(runUpgradeCheck(3)).toEqual([
       'note: the last snapshot was saved 2 h ago',
-      'note: the cluster is running Roster 0.2.0 with the 0.2.0 feature set',
-      'note: after the upgrade, you can downgrade to 0.2.0 one member at a time and keep your data',
+      'note: the cluster is running Roster 0.6.0 with the 0.6.0 feature set',
+      'note: after the upgrade, you can downgrade to 0.6.0 one member at a time and keep your data',
     ]);
   });
 
@@ -99,12 +99,12 @@ describe('doctor --before-upgrade', () => {
   });
 
   it('reports the oldest version as the downgrade target, and defers to etcd for etcd members', () => {
-    const old = buildStatus(3, { roster: undefined as never });
-    const mixed = runUpgradeCheck(3, { release: 'Roster 0.1.0', status: old });
+    const etcdStatus = buildStatus(3, { roster: undefined as never });
+    const mixed = runUpgradeCheck(3, { release: 'Roster 0.5.0' });
     expect(mixed).toContain(
-      'note: after the upgrade, you can downgrade to 0.1.0 one member at a time and keep your data',
+      'note: after the upgrade, you can downgrade to 0.5.0 one member at a time and keep your data',
     );
-    const etcd = buildExamined(1, { release: undefined, status: old });
+    const etcd = buildExamined(1, { release: undefined, status: etcdStatus });
     expect(
       checkUpgradeReadiness({ members: buildMembers(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text,
     ).toContain('etcd');

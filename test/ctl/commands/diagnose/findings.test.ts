@@ -43,14 +43,6 @@ describe('doctor', () => {
     expect(diagnose([buildExamined({ clockSkewMs: 900, readMs: 100 })])).toEqual([]);
   });
 
-  it('reports that it cannot check the TLS peer port of an older member', () => {
-    const secured = [buildMember({ peerURLs: ['https://a:2'] })];
-    const listMessages = (release: string, members = secured) =>
-      diagnose([buildExamined({ release })], members).map(({ text }) => text);
-    expect(listMessages('Roster 0.2.0')).toEqual([expect.stringContaining('cannot report whether its peer port')]);
-    expect([listMessages('Roster 0.3.0'), listMessages('Roster 0.2.0', [buildMember()])]).toEqual([[], []]);
-  });
-
   const cases: [string, EndpointReport[], string, RegExp][] = [
     [
       'an unreachable endpoint',
@@ -123,11 +115,11 @@ describe('doctor', () => {
     [
       'members running different Roster versions with the same API version',
       [
-        buildExamined({ release: 'Roster 0.2.0' }),
-        buildExamined({ endpoint: 'b:1', release: 'Roster 0.1.0', status: buildStatus({}, 2n) }),
+        buildExamined({ release: 'Roster 0.6.0' }),
+        buildExamined({ endpoint: 'b:1', release: 'Roster 0.5.0', status: buildStatus({}, 2n) }),
       ],
       'warning',
-      /Roster 0\.2\.0 \(a:1\), Roster 0\.1\.0 \(b:1\)/,
+      /Roster 0\.6\.0 \(a:1\), Roster 0\.5\.0 \(b:1\)/,
     ],
     [
       'a downgrade',
@@ -204,8 +196,8 @@ describe('doctor', () => {
   });
 
   it('produces no findings for members that do not report problems', () => {
-    const others = ['', 'etcd_server_has_leader 1\n', 'roster_store_live_bytes 1\n'].map(parseProblems);
-    expect(others).toEqual([undefined, undefined, 'older']);
+    const others = ['', 'etcd_server_has_leader 1\n'].map(parseProblems);
+    expect(others).toEqual([undefined, undefined]);
     expect(others.flatMap((problems) => diagnose([buildExamined({ problems })]))).toEqual([]);
   });
 

@@ -43,13 +43,13 @@ async function put(key: string, record: object): Promise<void> {
   onTestFinished(async () => void (await succeed(`del ${key}`)));
 }
 
-/** `lb-1` has applied the instances of `shop`. Without `isCurrent`, it runs version 0.4.0. */
-async function addLoadBalancer(isCurrent = true): Promise<void> {
-  const [key, text] = Object.entries(buildReportKeys('lb-1', isCurrent ? {} : undefined))[0]!;
+/** `lb-1` has applied the instances of `shop`. */
+async function addLoadBalancer(): Promise<void> {
+  const [key, text] = Object.entries(buildReportKeys('lb-1', {}))[0]!;
   await put(key, { ...JSON.parse(text), services: { shop: {} } });
 }
 
-/** Creates a user as an earlier version would have. */
+/** Creates a user whose stored role lacks the permissions on failing requests. */
 async function addOutdatedUser(name: string, flags = ''): Promise<void> {
   await succeed(`user add ${name} --no-password --preset agent ${flags}`.trim());
   await succeed(`user add ${name} --preset application --prefix /config/ --service shop`);
@@ -86,12 +86,6 @@ it.for(['user', 'pool'])('tells how to let the %s of a load balancer publish', a
   expect((await publish()).code).toBe(0);
   expect(await diagnose()).toEqual([]);
   await succeed(`del ${key}`);
-});
-
-it('does not ask for a permission that an older renderer cannot use', async () => {
-  await addLoadBalancer(false);
-  await put('/catalog/shop/a', { ip: '10.0.0.7', port: 80, routes: ['shop.test'] });
-  expect(await diagnose()).toEqual([]);
 });
 
 it.for([

@@ -115,7 +115,7 @@ describe.each(stores)('history and point-in-time reads on %s', (name, start) => 
     });
   });
 
-  it('history -w json keeps its original format, with the newest change last', async () => {
+  it('history -w json lists the newest change last', async () => {
     const { key, compactRevision, changes } = JSON.parse(await runOk('history', '/h/a', '-w', 'json'));
     expect({ key, compactRevision }).toEqual({ key: '/h/a', compactRevision: 0 });
     const author = (name: string, reason?: string) =>
@@ -144,7 +144,7 @@ describe.each(stores)('history and point-in-time reads on %s', (name, start) => 
         code: 1,
         stderr:
           'Error: --at: this cluster does not record revision timestamps\n' +
-          'hint: timestamps require Roster 0.2.0 or later; use a revision from rosterctl history KEY instead\n',
+          'hint: etcd records no timestamps; use a revision from rosterctl history KEY instead\n',
       });
       return;
     }

@@ -173,17 +173,7 @@ describe.each(tieredStores)('a canary on %s', (kind, start) => {
     expect(new Set(Object.values(readPoolSizes()))).toEqual(new Set([20]));
   });
 
-  it('accepts --everyone-after as an alias of --promote-after', async () => {
-    const promoted = await publish(PREFIX, 'pool=20', '-m', 'good', '--canary', '2', '--everyone-after', '4s');
-    expect(promoted).toMatchObject({
-      code: 0,
-      stdout: expect.stringContaining('Published release 2 of /config/web/ to all instances.'),
-    });
-    await waitUntilSettled();
-    expect(new Set(Object.values(readPoolSizes()))).toEqual(new Set([20]));
-  });
-
-  it.each(['config publish', 'apply'])('validates --promote-after and its alias in %s', async (line) => {
+  it.each(['config publish', 'apply'])('validates --promote-after in %s', async (line) => {
     const command = line.split(' ');
     const args =
       line === 'apply' ? [await makeTempDir({ pool: '20' }), '--prefix', PREFIX, '--force'] : [PREFIX, 'pool=20'];
@@ -192,17 +182,13 @@ describe.each(tieredStores)('a canary on %s', (kind, start) => {
       expect(code).not.toBe(0);
       return stderr;
     };
-    expect(await runExpectingError('--canary', '1', '--promote-after', '1s', '--everyone-after', '1s')).toContain(
-      '--everyone-after is an alias of --promote-after; specify only one',
+    expect(await runExpectingError('--promote-after', '1s')).toContain('--promote-after requires --canary');
+    expect(await runExpectingError('--canary', '1', '--promote-after', 'soon')).toContain(
+      '--promote-after soon: expected a duration',
     );
-    for (const flag of ['--promote-after', '--everyone-after']) {
-      expect(await runExpectingError(flag, '1s')).toContain(`${flag} requires --canary`);
-      expect(await runExpectingError('--canary', '1', flag, 'soon')).toContain(`${flag} soon: expected a duration`);
-    }
     expect(JSON.parse((await run('history', PREFIX, '-w', 'json')).stdout).releases).toHaveLength(1);
     const { stdout: help } = await run(...command, '--help');
     expect(help).toContain('--promote-after <duration>');
-    expect(help.match(/--everyone-after/g)).toHaveLength(1);
   });
 
   it('can be started by apply, which manages the keys once it is promoted', async () => {
@@ -217,7 +203,7 @@ describe.each(tieredStores)('a canary on %s', (kind, start) => {
     await publish(`${PREFIX}@3`);
     await waitUntilSettled();
     // The promoted values do not conflict, and apply may prune the keys that it wrote.
-    const bad = await apply({ port: '8080', pool: '90' }, '--canary', '1', '--everyone-after', '1m');
+    const bad = await apply({ port: '8080', pool: '90' }, '--canary', '1', '--promote-after', '1m');
     expect(bad).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected release 4: .*pool/) });
     expect(await apply({ port: '8080', pool: '30' })).toMatchObject({ code: 0 });
     const { kvs } = await client.etcd.getPrefix(PREFIX);

@@ -44,17 +44,6 @@ describe.each(stores)('two teams on %s', (kind, start) => {
         await runOk(`user add ${team}-${role}:pw --preset ${role} --prefix /config/${team}${node}`);
       }
     }
-    const broad = [
-      '/config/old',
-      '/_roster/config/',
-      '/_roster/releases/',
-      '/_roster/programs/',
-      '/_roster/renderers/',
-    ];
-    await addUser(
-      'old',
-      broad.map((prefix) => `readwrite ${prefix}`),
-    );
     await addUser('root', []);
     await runOk('auth enable');
   });
@@ -162,14 +151,5 @@ describe.each(stores)('two teams on %s', (kind, start) => {
   it('names the key that a user is not allowed to write', async () => {
     const { stderr } = await fixture.ctl('config publish /config/web/ pool=9 -m x', {}, 'web-application:pw');
     expect(stderr).toContain('permission denied: cannot write the key "/config/web/pool"');
-  });
-
-  it('works with the broad grants used in version 0.2.0', async () => {
-    fixture.users = { operator: 'old:pw' };
-    await runOk('config publish /config/old/ pool=1 -m first');
-    const config = await login('old').config('/config/old/', { instance: 'app' });
-    await fixture.waitForOutput('config status /config/old/', /running on 1 of 1/);
-    await runOk('config publish /config/old/ pool=2 -m second --canary 1');
-    await expect.poll(() => config.value.pool).toBe('2');
   });
 });

@@ -53,7 +53,7 @@ beforeEach(async () => {
 async function putProcess(node: string, isAlive: boolean, fields: Partial<NodeRecord>): Promise<void> {
   const record = {
     role: 'renderer',
-    version: '0.4.0',
+    version: '0.5.0',
     instances: 0,
     services: {},
     uses: [],

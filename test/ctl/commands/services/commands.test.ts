@@ -34,8 +34,8 @@ async function addUser(fixture: TestDeployment, name: string, grants: readonly s
 }
 
 /**
- * Runs a test with authentication enabled. The user `old` has the permissions of a 0.2.0 agent, plus those needed for
- * holds.
+ * Runs a test with authentication enabled. The user `old` has only the permissions to register services and to mark
+ * them for holds.
  */
 async function withAuthFixture(
   start: () => Promise<Store>,

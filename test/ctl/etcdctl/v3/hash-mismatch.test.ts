@@ -7,7 +7,7 @@ const buildHashResult = (endpoint: string, answer: Partial<HashKVResponse>) => (
   endpoint,
   answer: { ...createDefaultMessage(HashKVResponse), hash: 1, hash_revision: 9, compact_revision: 5, ...answer },
 });
-const versionsByEndpoint: Record<string, string> = { old: '3.7.1', new: 'Roster 0.2.0', newer: 'Roster 0.2.0' };
+const versionsByEndpoint: Record<string, string> = { old: '3.7.1', new: 'Roster 0.6.0', newer: 'Roster 0.6.0' };
 const lookUpVersion = async (endpoint: string) => versionsByEndpoint[endpoint]!;
 
 it.each([
@@ -19,7 +19,7 @@ it.each([
     'differ between versions',
     'old',
     { hash: 2 },
-    'compare hashes only within each group: new (Roster 0.2.0); old (3.7.1)',
+    'compare hashes only within each group: new (Roster 0.6.0); old (3.7.1)',
   ],
 ])('reports whether hashes are comparable when they %s', async (_what, endpoint, answer, text) => {
   const reason = await explainHashMismatch(

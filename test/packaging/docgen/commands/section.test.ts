@@ -36,7 +36,6 @@ describe('the command reference', () => {
     ['agent', '| `--endpoints` | `LIST` | `127.0.0.1:2379` | `ETCDCTL_ENDPOINTS` | '],
     ['renderer', '| `--client-ca-keys` | `FILE` |  | `CONFD_CLIENT_CA_KEYS` | `client_cakeys` | '],
     ['rosterctl', '| `-C`, `--peers` | `LIST` |  | `ETCDCTL_PEERS` | **Hidden.** Alias for `--endpoints`. |'],
-    ['rosterctl', '## rosterctl config seal\n\n**Hidden.** '],
   ])('%s.md contains %j', (page, text) => {
     expect(readPage(page)).toContain(text);
   });
