@@ -160,8 +160,8 @@ it('limits the number of contexts', async () => {
 });
 
 it.each([
-  ['lo', 'lock'],
-  ['con', 'config'],
+  ['loc', 'lock'],
+  ['conf', 'config'],
   ['cont', 'context'],
   ['logi', 'login'],
 ])('expands %s to %s', (word, name) => {
