@@ -20,7 +20,7 @@ export interface Layer {
 export interface Snapshot {
   readonly revision: number;
   readonly layers: readonly Layer[];
-  /** The instances and their outage protection state, for service snapshots. */
+  /** Outage protection state, for service snapshots. */
   readonly catalog?: unknown;
 }
 

@@ -18,7 +18,7 @@ export type SignalScope = (typeof SIGNAL_SCOPES)[number];
 
 export interface RoutingOptions {
   /**
-   * How a shell script's traps receive the signal. `roster exec` and `exec_cmd` each document their own mode.
+   * How a shell's trap is treated. `roster exec` uses `interrupt`, and `exec_cmd` uses `delegate`.
    *
    * - `interrupt`: a trap runs immediately, because the signal also terminates the command that the shell is waiting
    *   for. Jobs in nested groups (`set -m`) are left to the trap.

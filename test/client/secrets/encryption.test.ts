@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(directory, { recursive: true, force: true }));
 
-const runEncrypt = (stdin: string, ...args: string[]) =>
+const runSealCommand = (stdin: string, ...args: string[]) =>
   rosterctl(['config', 'encrypt', '--secret-key-file', file, ...args], { stdin });
 const runDecrypt = (stdin: string) => rosterctl(['config', 'decrypt', '--secret-key-file', file], { stdin });
 
@@ -200,28 +200,28 @@ describe('a key file', () => {
 
 describe('rosterctl config encrypt and decrypt', () => {
   it('generates keys, and encrypts, decrypts and re-encrypts values', async () => {
-    expect((await runEncrypt('', '--new-key', 'k1')).stdout).toContain(`Wrote ${file}.`);
+    expect((await runSealCommand('', '--new-key', 'k1')).stdout).toContain(`Wrote ${file}.`);
     expect((await stat(file)).mode & 0o777).toBe(0o600);
-    const sealed = (await runEncrypt('p4ss\n')).stdout.trimEnd();
+    const sealed = (await runSealCommand('p4ss\n')).stdout.trimEnd();
     expect(await runDecrypt(`a ${sealed}\n`)).toMatchObject({ code: 0, stdout: 'a p4ss\n' });
-    const certificate = (await runEncrypt('line 1\nline 2\n')).stdout;
+    const certificate = (await runSealCommand('line 1\nline 2\n')).stdout;
     expect((await runDecrypt(certificate)).stdout).toBe('line 1\nline 2\n\n');
-    await runEncrypt('', '--new-key', 'k2');
-    expect((await runEncrypt(sealed, '--renew')).stdout).toMatch(/^sealed\(k2\./);
+    await runSealCommand('', '--new-key', 'k2');
+    expect((await runSealCommand(sealed, '--renew')).stdout).toMatch(/^sealed\(k2\./);
     expect((await readFile(file, 'utf8')).split('\n')).toHaveLength(3);
     expect(await readdir(directory)).toEqual(['team.key']);
   });
 
   it('rejects invalid usage', async () => {
-    expect(await runEncrypt('', '--new-key', 'k1')).toMatchObject({
+    expect(await runSealCommand('', '--new-key', 'k1')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('already has'),
     });
-    expect(await runEncrypt('\n')).toMatchObject({
+    expect(await runSealCommand('\n')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('the input is empty'),
     });
-    expect((await runEncrypt((await runEncrypt('once')).stdout)).stderr).toContain('already encrypted');
+    expect((await runSealCommand((await runSealCommand('once')).stdout)).stderr).toContain('already encrypted');
     expect((await runDecrypt(SPRING.value)).stderr).toContain('add a line "cipher PASSWORD"');
     expect(await runDecrypt('plain\n')).toMatchObject({
       code: 1,
@@ -229,7 +229,7 @@ describe('rosterctl config encrypt and decrypt', () => {
     });
     expect((await rosterctl(['config', 'encrypt'])).code).toBe(128);
     await chmod(file, 0o644);
-    const worldReadable = await runEncrypt('x');
+    const worldReadable = await runSealCommand('x');
     await chmod(file, 0o600);
     expect(worldReadable).toMatchObject({ code: 1, stderr: expect.stringContaining('chmod 600') });
   });
@@ -248,7 +248,7 @@ describe('client.config with a key file', () => {
   });
 
   it('decrypts secrets and keeps them out of snapshots and errors', async () => {
-    await client.put('/config/web/password', (await runEncrypt('p4ss')).stdout.trimEnd());
+    await client.put('/config/web/password', (await runSealCommand('p4ss')).stdout.trimEnd());
     const snapshot = join(directory, 'web.json');
     const strict = {
       '~standard': {
@@ -264,7 +264,7 @@ describe('client.config with a key file', () => {
     const config = await client.config('/config/web/', { secretKeyFile: file, snapshot, schema: strict as never });
     expect(config.value).toEqual({ password: 'p4ss' });
     const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
-    await client.put('/config/web/password', (await runEncrypt('abc')).stdout.trimEnd());
+    await client.put('/config/web/password', (await runSealCommand('abc')).stdout.trimEnd());
     expect((await problem).message).toContain('/config/web/password: the reason is hidden');
     config.close();
     await expect.poll(() => readFile(snapshot, 'utf8').catch(() => '')).toContain('sealed(');
@@ -289,10 +289,10 @@ describe('client.config with a key file', () => {
   ])('does not leak plaintext when the schema fails with %s', async (name, token, expected) => {
     const instance = name.replaceAll(' ', '-');
     const prefix = `/config/${instance}/`;
-    await client.put(`${prefix}token`, (await runEncrypt('["first"]')).stdout.trimEnd());
+    await client.put(`${prefix}token`, (await runSealCommand('["first"]')).stdout.trimEnd());
     const config = await client.config(prefix, { secretKeyFile: file, instance, schema: z.object({ token }) });
     const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
-    await client.put(`${prefix}token`, (await runEncrypt('hunter2-Xq7')).stdout.trimEnd());
+    await client.put(`${prefix}token`, (await runSealCommand('hunter2-Xq7')).stdout.trimEnd());
     const report = () => client.get(`/_roster/programs/${instance}`);
     await expect.poll(report).toContain(expected);
     expect(`${inspect(await problem)} ${await report()}`).not.toMatch(/hunter2|aHVudGVy/);

@@ -33,18 +33,13 @@ describe.each(stores)('two teams on %s', (kind, start) => {
   beforeAll(async () => {
     store = await start();
     fixture = new TestDeployment(store.endpoint);
-    const addUser = async (name: string, grants: string[]) => {
-      for (const line of [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`])
-        await runOk(line);
-      for (const grant of grants) await runOk(`role grant-permission --prefix ${name} ${grant}`);
-    };
     for (const team of TEAMS) {
       for (const role of ROLES) {
         const node = role === 'renderer' ? ` --node ${team}-host` : '';
         await runOk(`user add ${team}-${role}:pw --preset ${role} --prefix /config/${team}${node}`);
       }
     }
-    await addUser('root', []);
+    await runOk('user add root:pw');
     await runOk('auth enable');
   });
   afterAll(async () => {
