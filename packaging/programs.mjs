@@ -37,7 +37,7 @@ export const CHUNK_GROUPS = [
   {
     name: 'core',
     test: matchSources(
-      /^(?:core\/(?:util|wire|rpc|errors)|lib\/flags\/(?:boolean|duration|environment)|lib\/grpc\/framing|lib\/(?:async\/wait|process\/stop-requests|host\/sleep)|client\/(?:key|history\/authors)\.)/,
+      /^(?:core\/(?:util|wire|rpc|errors)|lib\/flags\/(?:boolean|duration|environment)|lib\/grpc\/framing|lib\/(?:async\/wait|files\/decode-text|process\/stop-requests|host\/sleep)|client\/(?:key|history\/authors)\.)/,
     ),
     priority: 3,
   },

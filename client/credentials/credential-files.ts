@@ -3,7 +3,7 @@
  * rotating them requires no restart.
  */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { decodeText } from '../../core/util/decode-text.ts';
+import { decodeText } from '../../lib/files/decode-text.ts';
 import {
   createFileReader,
   type ReloadOptions,

@@ -3,7 +3,7 @@ import type { Stats } from 'node:fs';
 import { type FileHandle, realpath, stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { decodeText } from '../../core/util/decode-text.ts';
+import { decodeText } from '../../lib/files/decode-text.ts';
 import { readSmallFile } from '../../lib/files/read-file.ts';
 import { replaceFile } from '../../lib/files/replace-file.ts';
 import { SecretKeys } from './secret-keys.ts';

@@ -1,6 +1,7 @@
 /** Reads confd.toml. */
-import { decodeText } from '../../core/util/decode-text.ts';
+
 import { UsageError } from '../../core/util/usage-error.ts';
+import { decodeText } from '../../lib/files/decode-text.ts';
 import { readSmallFile } from '../../lib/files/read-file.ts';
 import { type FlagLayer, type LazyFlagValue, parseValue } from '../../lib/flags/table.ts';
 import { parseToml } from '../../lib/formats/toml.ts';

@@ -5,7 +5,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
-import { decodeText } from '../../core/util/decode-text.ts';
+import { decodeText } from '../../lib/files/decode-text.ts';
 import { readWholeFile } from '../../lib/files/file-operations.ts';
 import { isMountInternal, SETTLE_MS, waitUntilSettled } from '../../lib/files/settled.ts';
 import { detectFormat } from '../../lib/formats/detect-format.ts';

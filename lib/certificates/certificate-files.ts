@@ -1,7 +1,7 @@
 /** Finds certificates and their keys in a directory and its subdirectories, as the common tools lay them out. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { decodeText } from '../../core/util/decode-text.ts';
+import { decodeText } from '../files/decode-text.ts';
 
 const FILE_BYTES_MAX = 1024 * 1024;
 

@@ -2,7 +2,7 @@
  * Parses a YAML, JSON or TOML values file into a tree, with list items numbered from 0. Scalars are stringified as in
  * confd, which follows YAML 1.1: `yes` becomes `true` and `0644` becomes `420`.
  */
-import { decodeText } from '../../core/util/decode-text.ts';
+import { decodeText } from '../files/decode-text.ts';
 import { toErrorMessage } from '../log/log.ts';
 import { decodeValue, type KeyValueText } from '../text/byte-text.ts';
 import { formatPlain } from '../text/format-float.ts';
@@ -60,30 +60,23 @@ export type ValueTree = Map<string, KeyValueText | ValueTree>;
 export function parseValues(path: string, bytes: Uint8Array): ValueTree {
   const fileError = (reason: string) => new ValueFileError(`${path}: ${reason}`);
   let root: unknown;
-  let text: string;
   try {
-    text = decodeText(bytes).replaceAll('\r\n', '\n');
+    const text = decodeText(bytes).replaceAll('\r\n', '\n');
     root = text.trim() === '' ? undefined : parse(path, text);
   } catch (error) {
     throw fileError(toErrorMessage(error));
   }
   if (root === undefined || root === null) return new Map();
   if (typeof root !== 'object' || Array.isArray(root)) throw fileError('expected key-value pairs at the top level');
-  // decodeText accepts invalid bytes after a `#`, which may be part of a value instead of a comment.
-  const hasInvalidUtf8 = text.includes('\ufffd') && !Buffer.from(bytes).includes('\ufffd');
-  const toTree = (container: object, parent: string): ValueTree => {
-    const tree: ValueTree = new Map();
-    for (const [name, value] of Object.entries(container)) {
-      if (value === null || value === undefined) continue;
-      const key = `${parent}/${name}`;
-      const isContainer = typeof value === 'object' && !(value instanceof Uint8Array) && !(value instanceof TomlDate);
-      const node = isContainer ? toTree(value, key) : formatScalar(value);
-      if (hasInvalidUtf8 && !isContainer && `${key}${String(formatScalar(value))}`.includes('\ufffd')) {
-        throw fileError(`the value of ${key} is not valid UTF-8; save the file as UTF-8`);
-      }
-      tree.set(name, node);
-    }
-    return tree;
-  };
-  return toTree(root, '');
+  return toTree(root);
+}
+
+function toTree(container: object): ValueTree {
+  const tree: ValueTree = new Map();
+  for (const [name, value] of Object.entries(container)) {
+    if (value === null || value === undefined) continue;
+    const isContainer = typeof value === 'object' && !(value instanceof Uint8Array) && !(value instanceof TomlDate);
+    tree.set(name, isContainer ? toTree(value) : formatScalar(value));
+  }
+  return tree;
 }

@@ -3,8 +3,9 @@
  * etcd's precedence. Handles legacy, ignored and unsupported names. Defines no flags itself except --config-file and
  * --env-file.
  */
-import { decodeText } from '../../core/util/decode-text.ts';
+
 import { UsageError } from '../../core/util/usage-error.ts';
+import { decodeText } from '../../lib/files/decode-text.ts';
 import { readSmallFileSync } from '../../lib/files/read-file.ts';
 import { checkForComment, type Environment, toEnvVarName } from '../../lib/flags/environment.ts';
 import {

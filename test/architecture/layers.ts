@@ -149,6 +149,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
 
   'server/config': [
+    'lib/files/decode-text.ts',
     'lib/files/read-file.ts',
     'client/credentials/token-secret.ts',
     'lib/flags',

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { decodeText } from '../../../core/util/decode-text.ts';
+import { decodeText } from '../../../lib/files/decode-text.ts';
 import { waitUntilSettled } from '../../../lib/files/settled.ts';
 import { toErrorMessage } from '../../../lib/log/log.ts';
 import { SNIPPET_NAME, SNIPPET_NAME_SYNTAX } from '../../../model/routes/options.ts';

@@ -2,14 +2,15 @@
  * Reads an export file entry by entry. Errors include the line and column because users edit these files by hand. See
  * export-text.ts for the format.
  */
+import { createReadStream } from 'node:fs';
 import { type ByteString, fromBase64, toByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { DesiredEntry } from '../../changes/changes.ts';
 import { parseInteger } from '../../input/go-text.ts';
 import { BASE64_KEY_PREFIX } from '../../output/text.ts';
 import { VERSION } from './export-text.ts';
 import { type JsonToken, JsonTokenizer, type SourcePosition } from './json-tokenizer.ts';
-import { readTextChunks } from './text-source.ts';
 
+const CHUNK_BYTES = 256 * 1024;
 const ENTRIES_PER_BATCH = 500;
 
 export interface ExportEntry extends DesiredEntry {
@@ -28,7 +29,7 @@ export class ExportFile {
   prefix: ByteString | undefined;
 
   constructor(path: string, name = path) {
-    this.#tokens = new JsonTokenizer(name, readTextChunks(path));
+    this.#tokens = new JsonTokenizer(name, createReadStream(path, { highWaterMark: CHUNK_BYTES }));
   }
 
   errorAt(position: SourcePosition, message: string): Error {

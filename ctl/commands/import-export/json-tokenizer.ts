@@ -2,9 +2,10 @@
  * Streaming JSON tokenizer that tracks each token's line and column for error messages. Accepts only strict JSON (RFC
  * 8259), with specific error messages for common extensions.
  */
+import { FileDecoder } from '../../../lib/files/decode-text.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
-import { InvalidEncodingError } from './text-source.ts';
 
 export interface SourcePosition {
   line: number;
@@ -28,7 +29,8 @@ const COMMON_ERRORS: readonly [RegExp, string][] = [
 
 export class JsonTokenizer {
   readonly #file: string;
-  readonly #chunks: AsyncIterator<string>;
+  readonly #chunks: AsyncIterator<Uint8Array, undefined>;
+  readonly #decoder = new FileDecoder();
   #text = '';
   #offset = 0;
   #done = false;
@@ -36,7 +38,7 @@ export class JsonTokenizer {
   /** Offset of the start of the current line. Negative if it has already been discarded from the buffer. */
   #lineStart = 0;
 
-  constructor(file: string, chunks: AsyncIterable<string>) {
+  constructor(file: string, chunks: AsyncIterable<Uint8Array>) {
     this.#file = file;
     this.#chunks = chunks[Symbol.asyncIterator]();
   }
@@ -97,24 +99,19 @@ export class JsonTokenizer {
   /** Appends the next chunk to the unconsumed input. Returns false at the end of the file. */
   async #load(): Promise<boolean> {
     if (this.#done) return false;
+    const { value = new Uint8Array(), done = false } = await this.#chunks.next();
+    this.#done = done;
+    let text: string;
     try {
-      const { value, done } = await this.#chunks.next();
-      this.#done = done === true;
-      if (done === true) return false;
-      this.#text = this.#text.slice(this.#offset) + value;
-      this.#lineStart -= this.#offset;
-      this.#offset = 0;
-      return true;
+      text = this.#decoder.decode(value, { stream: !done, firstLine: this.#line });
     } catch (error) {
-      if (!(error instanceof InvalidEncodingError)) throw error;
-      const lines = this.#text.slice(this.#offset).split('\n');
-      const position = this.#getPosition();
-      const column = lines.at(-1)!.length + (lines.length === 1 ? position.column : 1);
-      throw this.errorAt(
-        { line: position.line + lines.length - 1, column },
-        `${error.message}: save the file as UTF-8`,
-      );
+      throw new CommandError(`${this.#file}, ${toErrorMessage(error)}`, Exit.INVALID_INPUT);
     }
+    if (done) return false;
+    this.#text = this.#text.slice(this.#offset) + text;
+    this.#lineStart -= this.#offset;
+    this.#offset = 0;
+    return true;
   }
 
   async #readString(): Promise<JsonToken> {

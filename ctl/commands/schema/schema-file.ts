@@ -1,6 +1,6 @@
 /** Reads a JSON Schema file written in JSON (with comments), YAML or TOML. */
 import { createReadStream } from 'node:fs';
-import { decodeText } from '../../../core/util/decode-text.ts';
+import { decodeText } from '../../../lib/files/decode-text.ts';
 import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { parseJsonWithComments } from '../../../lib/formats/documents/json.ts';
 import { Schema } from '../../../lib/formats/schema/schema.ts';

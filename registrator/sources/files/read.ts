@@ -1,7 +1,7 @@
 /** Reads and resolves definition files. Shared by the agent and `validate`. */
 import { readFile, readlink, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { decodeText } from '../../../core/util/decode-text.ts';
+import { decodeText } from '../../../lib/files/decode-text.ts';
 import { buildService } from '../../definitions/native/defined-service.ts';
 import { DefinitionError, type ServiceDefinition } from '../../definitions/native/definition.ts';
 import type { RegistrationContext } from '../../definitions/native/registration.ts';

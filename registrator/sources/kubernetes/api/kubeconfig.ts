@@ -2,8 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
-import { decodeText } from '../../../../core/util/decode-text.ts';
 import { UsageError } from '../../../../core/util/usage-error.ts';
+import { decodeText } from '../../../../lib/files/decode-text.ts';
 import type { Environment } from '../../../../lib/flags/environment.ts';
 import { parseYaml } from '../../../../lib/formats/yaml.ts';
 import { toErrorMessage } from '../../../../lib/log/log.ts';

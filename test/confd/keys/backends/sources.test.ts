@@ -96,7 +96,7 @@ on: {<<: {x: merged}, y: 1}
     ['v.toml', 'a = ', 'v.toml: '],
     ['v.yaml', '- a\n- b\n', 'v.yaml: expected key-value pairs at the top level'],
     ['v.yaml', Buffer.from('a: caf\xe9\n', 'latin1'), 'v.yaml: line 1 is not valid UTF-8'],
-    ['v.yaml', Buffer.from('a: "#caf\xe9"\n', 'latin1'), 'v.yaml: the value of /a is not valid UTF-8'],
+    ['v.yaml', Buffer.from('a: "#caf\xe9"\n', 'latin1'), 'v.yaml: line 1 is not valid UTF-8'],
     ['v.json', `${'{"a":'.repeat(DEPTH_MAX + 1)}1${'}'.repeat(DEPTH_MAX + 1)}`, 'levels of nested maps'],
   ])('%s containing %j is rejected', (name, text, message) => {
     expect(() => parseToKeys(text, name)).toThrow(message);

@@ -67,7 +67,6 @@ describe('the export format', () => {
       'one line': text.replaceAll('\n', ' '),
       'sorted by jq': '{"keys":{"/ä/2":{"lines":["a","b"]},"/ä/1":"é😀"},"prefix":"/ä/"}',
       'UTF-16': utf16,
-      'UTF-16 without a mark': utf16.subarray(2),
       'UTF-16, big-endian': Buffer.from(utf16).swap16(),
     };
     for (const [form, bytes] of Object.entries(forms)) {
@@ -110,8 +109,10 @@ describe('the export format', () => {
       ],
       [
         Buffer.from(wrapInKeys('"/a": "1",\n"/b": "M\xfcller"'), 'latin1'),
-        'line 3, column 9: byte 0xfc is not valid UTF-8: save the',
+        'line 3 is not valid UTF-8: save the file as UTF-8',
       ],
+      [Buffer.from(wrapInKeys(`${'\n'.repeat(300_000)}"/b": "M\xfcller"`), 'latin1'), 'line 300002 is not valid UTF-8'],
+      [Buffer.from(wrapInKeys('"/a": "1"'), 'utf16le'), 'line 1 contains a NUL byte'],
       [`${wrapInKeys('"/a": "1"')}\n}`, 'line 4, column 1: expected the file to end after the closing }; found }'],
       ['{ "rosterExport": 2, "keys": {} }', 'line 1, column 19: unsupported format version 2; expected 1'],
     ];

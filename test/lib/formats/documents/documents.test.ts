@@ -96,7 +96,6 @@ describe('a lossless import', () => {
       'a.b=1\r\na.b.C : x\\\r\n  y\r\nl[0]=\\u00e9',
       { 'a/b': '1', 'a/("b.C")': 'xy', 'l[]': '', 'l/0': 'é' },
     ],
-    ['a.properties', Buffer.from('a=café', 'latin1'), { a: 'café' }],
     ['.env', Buffer.from('\ufeffA=1\r\n', 'utf16le'), { A: '1' }],
     [
       '.env.prod',
@@ -120,6 +119,7 @@ describe('a lossless import', () => {
     ['a.properties', 'a=1\nb=C:\\users'],
     ['a.env', 'A=1\nB'],
     ['a.env', 'A=1\nB="x'],
+    ['a.properties', Buffer.from('a=1\nb=café', 'latin1')],
   ])('rejects %s and reports the line number: %j', (file, text) => {
     expect(() => flattenToKeys(file, text)).toThrow(new RegExp(`^${file}.*line 2`));
   });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decodeText } from '../../../../core/util/decode-text.ts';
+import { decodeText } from '../../../../lib/files/decode-text.ts';
 import { isDefinitionFile, parseDefinitions } from '../../../../registrator/sources/files/format.ts';
 import { parseDefinitionsWithSchema } from '../../../packaging/docgen/fields/schemas.ts';
 
