@@ -1,4 +1,5 @@
 /** Spreads API request handling across event loop iterations so that heavy load cannot delay lease renewal. */
+import pLimit from 'p-limit';
 import { RequestError } from '../../request-error.ts';
 
 const SLICE_MS = 5;
@@ -49,15 +50,10 @@ export class Pacer {
 
 /** Runs jobs one after another. */
 export class SerialQueue {
-  #tail: Promise<unknown> = Promise.resolve();
-  #length = 0;
+  readonly #limit = pLimit(1);
 
   run<T>(job: () => Promise<T>): Promise<T> {
-    if (this.#length >= QUEUE_LENGTH_MAX) return Promise.reject(overloadedError());
-    this.#length++;
-    const result = this.#tail.then(job);
-    const leave = () => this.#length--;
-    this.#tail = result.then(leave, leave);
-    return result;
+    const length = this.#limit.activeCount + this.#limit.pendingCount;
+    return length >= QUEUE_LENGTH_MAX ? Promise.reject(overloadedError()) : this.#limit(job);
   }
 }
