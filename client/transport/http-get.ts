@@ -33,9 +33,7 @@ export async function httpGet(
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     (address.secure ? secureRequest : plainRequest)(options, resolve).once('error', reject).end();
   });
-  const chunks: Buffer[] = [];
-  for await (const chunk of response) chunks.push(chunk as Buffer);
-  const text = Buffer.concat(chunks).toString();
+  const text = Buffer.concat(await response.toArray()).toString();
   if (response.statusCode !== 200)
     throw new Error(`${endpoint}${path} returned HTTP ${response.statusCode}: ${text.slice(0, 200).trim()}`);
   return { text, headers: response.headers };

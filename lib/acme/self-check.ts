@@ -3,9 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { isIP } from 'node:net';
+import { readStreamWithLimit } from '../async/limited-stream.ts';
 import { withChildSignal, withTimeout } from '../async/wait.ts';
 import { isForbiddenAddress } from '../net/forbidden-address.ts';
-import { readBody } from './read-body.ts';
 import { type HostResolutionOptions, resolveHost } from './resolve-host.ts';
 
 const CHECK_TIMEOUT_MS = 5_000;
@@ -103,7 +103,8 @@ async function checkAddress(challenge: Challenge, target: Target): Promise<Outco
       isConnected = true;
     });
     if (response.statusCode === 200) {
-      const isCorrect = (await readBody(response, ANSWER_BYTES_MAX))?.trimEnd() === challenge.answer;
+      const answer = await readStreamWithLimit(response, ANSWER_BYTES_MAX);
+      const isCorrect = answer?.toString().trimEnd() === challenge.answer;
       return { reason: isCorrect ? undefined : `wrong answer from ${peer}`, isConnected };
     }
     response.destroy();

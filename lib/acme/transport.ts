@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
+import { readStreamWithLimit } from '../async/limited-stream.ts';
 import { buildTrustOptions } from '../tls/trust-anchors.ts';
-import { readBody } from './read-body.ts';
 
 /** The largest responses are certificate chains, which take a few KiB. */
 export const RESPONSE_BYTES_MAX = 256 * 1_024;
@@ -33,12 +33,12 @@ export function createHttpsTransport(ca: string | undefined): AcmeTransport {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(url, options, resolve).on('error', reject).end(body);
     });
-    const text = await readBody(response, RESPONSE_BYTES_MAX);
-    if (text === undefined) throw new Error(`the response exceeds ${RESPONSE_BYTES_MAX / 1_024} KiB`);
+    const bytes = await readStreamWithLimit(response, RESPONSE_BYTES_MAX);
+    if (bytes === undefined) throw new Error(`the response exceeds ${RESPONSE_BYTES_MAX / 1_024} KiB`);
     return {
       status: response.statusCode!,
       headers: Object.fromEntries(Object.entries(response.headers).map(([name, value]) => [name, String(value)])),
-      body: text,
+      body: bytes.toString(),
     };
   };
 }

@@ -2,8 +2,10 @@
  * Client for the part of the Docker Engine API that Roster needs: ping, list, inspect, events, and a container's
  * commands, processes and log, over a unix socket, TCP or TLS. Podman's compatible socket works, too.
  */
+
 import { Agent, type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import { readStreamWithLimit } from '../async/limited-stream.ts';
 import { buildTlsOptions, type Pem } from '../tls/pem.ts';
 
 /** The newest API version that this client supports. Older engines are used with their own version. */
@@ -447,20 +449,11 @@ function parseJson(text: string): unknown {
 }
 
 async function readBody(response: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  try {
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > BODY_BYTES_MAX) throw new EngineError(`the response is larger than ${BODY_BYTES_MAX} bytes`);
-      chunks.push(chunk);
-    }
-  } catch (error) {
-    throw error instanceof EngineError
-      ? error
-      : new EngineError(`the response is incomplete: ${(error as Error).message}`);
-  }
-  return Buffer.concat(chunks).toString('utf8');
+  const body = await readStreamWithLimit(response, BODY_BYTES_MAX).catch((error: Error) => {
+    throw new EngineError(`the response is incomplete: ${error.message}`);
+  });
+  if (body === undefined) throw new EngineError(`the response is larger than ${BODY_BYTES_MAX} bytes`);
+  return body.toString();
 }
 
 /** Passes each complete line to `onLine`. Resolves with the reason when the stream has ended. */

@@ -75,7 +75,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'lib/tls': ['lib/files', 'lib/log', 'core/util', 'core/errors.ts'],
   // Facts about the machine: its identity, clocks and limits.
   'lib/host': ['lib/files', 'core/errors.ts'],
-  'lib/docker': ['lib/tls'],
+  'lib/docker': ['lib/async', 'lib/tls'],
   // Runs, signals and stops child processes.
   'lib/process': [...BASIC_LIBRARIES],
   // Flags, environment variables and connection settings shared by all commands.

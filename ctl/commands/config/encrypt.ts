@@ -4,9 +4,9 @@
  */
 import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../../client/secrets/key-file.ts';
+import { readStreamWithLimit } from '../../../lib/async/limited-stream.ts';
 import { containsCiphertext } from '../../../model/config/encrypted-value.ts';
 import { CommandError, type Context, Exit, type Io } from '../../context/context.ts';
-import { readStreamWithLimit } from '../../input/limited-input.ts';
 import { promptSecret } from '../../input/prompt.ts';
 
 /** Maximum input size. Larger values do not fit in the store. */

@@ -1,5 +1,6 @@
 /** Reads a JSON Schema file written in JSON (with comments), YAML or TOML. */
 import { createReadStream } from 'node:fs';
+import { readStreamWithLimit } from '../../../lib/async/limited-stream.ts';
 import { decodeText } from '../../../lib/files/decode-text.ts';
 import { detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
 import { parseJsonWithComments } from '../../../lib/formats/documents/json.ts';
@@ -9,7 +10,6 @@ import { parseYaml } from '../../../lib/formats/yaml.ts';
 import { toErrorMessage } from '../../../lib/log/log.ts';
 import { KEY_SYNTAX, SCHEMA_BYTES_MAX } from '../../../model/schemas/schema.ts';
 import { CommandError, Exit, type Io } from '../../context/context.ts';
-import { readStreamWithLimit } from '../../input/limited-input.ts';
 
 /** Comments and indentation are not stored, so the file may exceed the schema size limit. */
 const FILE_BYTES_MAX = 16 * SCHEMA_BYTES_MAX;

@@ -1,7 +1,7 @@
 /** Reads an entire stream, up to a size limit. */
 import type { Readable } from 'node:stream';
 
-/** Returns undefined if the stream exceeds `bytesMax`. */
+/** Returns undefined, and destroys the stream, if it exceeds `bytesMax`. */
 export async function readStreamWithLimit(stream: Readable, bytesMax: number): Promise<Buffer | undefined> {
   const chunks: Buffer[] = [];
   let length = 0;
