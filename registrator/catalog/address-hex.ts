@@ -1,15 +1,8 @@
 /** Encodes IP addresses as hex digits (8 for IPv4, 32 for IPv6), for use in DNS names. */
-import { isIPv4 } from 'node:net';
-
-const IPV6_GROUPS = 8;
+import { toAddressBytes } from '../../lib/net/ip-address.ts';
 
 export function addressToHex(ip: string): string {
-  if (isIPv4(ip)) return ip.split('.').map(byteToHex).join('');
-  // The URL parser normalizes the address to its canonical form, with no dotted-quad suffix.
-  const [head = '', tail = ''] = new URL(`http://[${ip}]`).hostname.slice(1, -1).split('::');
-  const [first, last] = [head, tail].map((part) => part.split(':').filter(Boolean)) as [string[], string[]];
-  const zeros = Array<string>(IPV6_GROUPS - first.length - last.length).fill('0');
-  return [...first, ...zeros, ...last].map((group) => group.padStart(4, '0')).join('');
+  return toAddressBytes(ip).toString('hex');
 }
 
 /** Parses a reverse lookup name (`7.0.0.10.in-addr.arpa`, or 32 nibbles followed by `ip6.arpa`) into a hex address. */

@@ -4,7 +4,7 @@
  */
 import { lookup, reverse } from 'node:dns/promises';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
-import { toAddressBytes, unmapAddress } from './ip-address.ts';
+import { toAddressBytes, unmapAddress } from '../../../lib/net/ip-address.ts';
 
 /** Maximum number of certificate hostnames to resolve. Additional names are ignored. */
 export const HOST_LOOKUPS_MAX = 32;

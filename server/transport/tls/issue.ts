@@ -2,8 +2,8 @@
 import { createPrivateKey, generateKeyPairSync, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '../../../lib/certificates/x509.ts';
+import { toAddressBytes } from '../../../lib/net/ip-address.ts';
 import { BACKDATE_MS } from '../../../lib/tls/trust-anchors.ts';
-import { toAddressBytes } from './ip-address.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const DAY_MS = 86_400_000;

@@ -4,6 +4,7 @@ import { Duplex } from 'node:stream';
 import { connect as connectTls, type PeerCertificate } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { UsageError } from '../../../../core/util/usage-error.ts';
+import { toAddressBytes } from '../../../../lib/net/ip-address.ts';
 import { toOpenSslCiphers } from '../../../../server/config/cipher-suites.ts';
 import { readServeFlags } from '../../../../server/config/serve-flags.ts';
 import {
@@ -12,7 +13,6 @@ import {
   LOOKUP_TIMEOUT_MS,
 } from '../../../../server/transport/tls/address-check.ts';
 import { parseElement, parseElements, parseTime, Tag } from '../../../../server/transport/tls/der.ts';
-import { toAddressBytes } from '../../../../server/transport/tls/ip-address.ts';
 import {
   type ConnectionRejection,
   LINES_MAX,
