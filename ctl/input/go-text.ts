@@ -1,26 +1,7 @@
-/**
- * Parses and formats integers, durations, quoted strings and command lines the way Go does, to match etcdctl's input
- * and output.
- */
+/** Parses and formats integers, quoted strings and command lines the way Go does, to match etcdctl's input and output. */
 
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, bytesToText, textToByteString } from '../../lib/text/byte-text.ts';
-
-/** Formats a duration like Go: `1.234567ms`, `2.5s`. */
-export function formatGoDuration(ms: number): string {
-  if (ms >= 60_000) {
-    const minutes = Math.floor(ms / 60_000);
-    const hours = Math.floor(minutes / 60);
-    return `${hours > 0 ? `${hours}h` : ''}${minutes % 60}m${formatDecimal((ms % 60_000) / 1_000, 9)}s`;
-  }
-  if (ms >= 1_000) return `${formatDecimal(ms / 1_000, 9)}s`;
-  if (ms >= 1) return `${formatDecimal(ms, 6)}ms`;
-  return `${formatDecimal(ms * 1_000, 3)}µs`;
-}
-
-function formatDecimal(value: number, digits: number): string {
-  return value.toFixed(digits).replace(/\.?0+$/, '');
-}
 
 /** Parses an integer like Go's strconv.ParseInt. Returns Go's error message if `text` is invalid. */
 export function parseInteger(text: string, base: 10 | 16 = 10): bigint | { complaint: string } {

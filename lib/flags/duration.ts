@@ -32,6 +32,23 @@ export function formatDuration(ms: number): string {
   return `${ms / UNIT_MS[unit]}${unit}`;
 }
 
+/** Formats a duration like Go: `1.234567ms`, `2.5s`. */
+export function formatGoDuration(ms: number): string {
+  if (ms === 0) return '0s';
+  if (ms >= 60_000) {
+    const minutes = Math.floor(ms / 60_000);
+    const hours = Math.floor(minutes / 60);
+    return `${hours > 0 ? `${hours}h` : ''}${minutes % 60}m${formatDecimal((ms % 60_000) / 1_000, 9)}s`;
+  }
+  if (ms >= 1_000) return `${formatDecimal(ms / 1_000, 9)}s`;
+  if (ms >= 1) return `${formatDecimal(ms, 6)}ms`;
+  return `${formatDecimal(ms * 1_000, 3)}µs`;
+}
+
+function formatDecimal(value: number, digits: number): string {
+  return value.toFixed(digits).replace(/\.?0+$/, '');
+}
+
 function sumParts(text: string): number | undefined {
   if (text === '0') return 0;
   if (!/^(?:\d+(?:\.\d*)?(?:ns|us|µs|ms|s|m|h|d))+$/.test(text)) return undefined;

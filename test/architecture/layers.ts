@@ -271,6 +271,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'server/api/v2': [
     'client/credentials/token-secret.ts',
+    'lib/flags/duration.ts',
     'lib/text',
     'lib/formats/schema',
     'lib/grpc/call',

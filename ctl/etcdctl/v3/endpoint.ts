@@ -1,10 +1,11 @@
 /** The `endpoint status|health|hashkv` commands. If one endpoint fails, results from the others are still shown. */
+
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { AlarmType, HashKVResponse, StatusResponse } from '../../../core/wire/messages.ts';
+import { formatGoDuration } from '../../../lib/flags/duration.ts';
 import { alreadyReportedError, CommandError, type Context } from '../../context/context.ts';
-import { formatGoDuration } from '../../input/go-text.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { formatFieldLine, formatHeaderFields, formatQuotedField } from '../../output/fields.ts';
 import { toGoJson, toGoJsonString } from '../../output/go-json.ts';

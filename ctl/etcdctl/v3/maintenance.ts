@@ -1,4 +1,5 @@
 /** The `compaction`, `alarm`, `defrag`, `move-leader` and `downgrade` commands. */
+
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -9,8 +10,9 @@ import {
   DowngradeResponse,
   MoveLeaderResponse,
 } from '../../../core/wire/messages.ts';
+import { formatGoDuration } from '../../../lib/flags/duration.ts';
 import { alreadyReportedError, CommandError, type Context, Exit } from '../../context/context.ts';
-import { formatGoDuration, parseInteger } from '../../input/go-text.ts';
+import { parseInteger } from '../../input/go-text.ts';
 import { clampToSafeInteger, expectArguments } from '../../input/numbers.ts';
 import { formatFieldLine, formatHeaderFields } from '../../output/fields.ts';
 import { printResponse } from '../../output/print.ts';

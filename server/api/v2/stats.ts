@@ -1,6 +1,8 @@
 /** /v2/stats (etcd: v2stats): reports this member's counters under their v2 names. */
+
 import type { Context } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
+import { formatGoDuration } from '../../../lib/flags/duration.ts';
 import type { LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { PeerTraffic } from '../monitoring/peer-metrics.ts';
 import { type Admin, AdminError, type AdminRequest, notFound } from './admin.ts';
@@ -98,12 +100,4 @@ function sumBy<T>(items: Iterable<T>, select: (one: T) => number): number {
   let total = 0;
   for (const item of items) total += select(item);
   return total;
-}
-
-/** Formats a duration as Go does: `1h2m3.004s`. */
-export function formatGoDuration(ms: number): string {
-  const seconds = (ms % 60_000) / 1000;
-  const minutes = Math.floor(ms / 60_000);
-  if (minutes === 0) return `${seconds}s`;
-  return minutes < 60 ? `${minutes}m${seconds}s` : `${Math.floor(minutes / 60)}h${minutes % 60}m${seconds}s`;
 }

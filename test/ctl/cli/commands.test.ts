@@ -2,8 +2,9 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { formatGoDuration, parseInteger } from '../../../ctl/input/go-text.ts';
+import { parseInteger } from '../../../ctl/input/go-text.ts';
 import { formatHexId, humanizeBytes } from '../../../ctl/output/text.ts';
+import { formatGoDuration } from '../../../lib/flags/duration.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctl } from '../run-ctl.ts';
@@ -24,12 +25,14 @@ describe('number formatting', () => {
   ])('prints %d bytes as %s', (bytes, text) => expect(humanizeBytes(bytes)).toBe(text));
 
   it.each([
+    [0, '0s'],
     [0.0005, '0.5µs'],
     [0.25, '250µs'],
     [1.5, '1.5ms'],
     [2_000, '2s'],
     [61_500, '1m1.5s'],
     [3_600_000, '1h0m0s'],
+    [3_723_004, '1h2m3.004s'],
   ])('prints %d ms as %s', (ms, text) => expect(formatGoDuration(ms)).toBe(text));
 
   it('parses 64-bit integers as Go does', () => {

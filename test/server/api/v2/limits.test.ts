@@ -8,7 +8,6 @@ import { FormError, parseForm } from '../../../../server/api/v2/form.ts';
 import { formatReadChunks, JSON_CHUNK_CHARS, quoteJson } from '../../../../server/api/v2/json.ts';
 import { parseKeyRequest } from '../../../../server/api/v2/key-request.ts';
 import { parsePattern, toPatterns } from '../../../../server/api/v2/patterns.ts';
-import { formatGoDuration } from '../../../../server/api/v2/stats.ts';
 import { V2WatchResponder } from '../../../../server/api/v2/watch-responder.ts';
 
 const clock = { nowMs: 1_000_000, leaseSeconds: () => undefined };
@@ -202,10 +201,6 @@ describe('response bodies', () => {
     expect(node).toMatchObject({ key: '/d', dir: true, ttl: 61, modifiedIndex: 3, createdIndex: 3 });
     expect(Date.parse(node.expiration)).toBe(1_060_500);
     expect(node.nodes[2999]).toEqual({ key: '/d/2999', value: 'x'.repeat(100), modifiedIndex: 5, createdIndex: 5 });
-  });
-
-  it('format durations as in Go', () => {
-    expect([0, 1500, 61_000, 3_723_004].map(formatGoDuration)).toEqual(['0s', '1.5s', '1m1s', '1h2m3.004s']);
   });
 });
 
