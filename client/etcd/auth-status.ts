@@ -10,10 +10,6 @@ export interface AuthStatus {
   readonly authRevision?: number;
 }
 
-export async function isAuthEnabled(client: Client, options?: CallOptions): Promise<boolean> {
-  return (await readAuthStatus(client, options)).enabled;
-}
-
 /** Works with every etcd version and requires no permissions. Rejects if the store is unreachable or overloaded. */
 export async function readAuthStatus(client: Client, options?: CallOptions): Promise<AuthStatus> {
   try {

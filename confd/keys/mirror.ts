@@ -91,7 +91,6 @@ function decodeKey(key: ByteString): string | undefined {
 export interface MirrorOptions extends KeySourceOptions {
   /** Log a warning for any range with more keys than this. */
   readonly keyWarningThreshold?: number;
-  readonly retainMs?: number;
   readonly hold?: HoldOptions | undefined;
   readonly keepsDeletedPrefixes?: boolean;
 }
@@ -132,7 +131,7 @@ export class Mirror implements KeySource {
       under: (scope: string) => this.#storedKeys.keysUnder(scope),
       release: (released: readonly string[]) => this.#release(released),
     };
-    this.#retainedKeys = new RetainedKeys(keys, options.retainMs);
+    this.#retainedKeys = new RetainedKeys(keys);
     const onChange = (changes: readonly TreeChange[]): void => this.#publish(changes, this.#findNewestRevision());
     const { tracker, tree } = this;
     this.#heldKeys = new HeldKeys(options.hold ?? {}, {

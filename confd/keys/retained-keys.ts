@@ -27,14 +27,12 @@ interface Retention {
 
 export class RetainedKeys {
   readonly #source: RetentionHost;
-  readonly #checkMs: number;
   readonly #keys = new Map<string, Retention>();
   readonly #leasedKeys = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(source: RetentionHost, checkMs = RETAIN_CHECK_MS) {
+  constructor(source: RetentionHost) {
     this.#source = source;
-    this.#checkMs = checkMs;
   }
 
   get size(): number {
@@ -88,7 +86,7 @@ export class RetainedKeys {
 
   #schedule(): void {
     clearTimeout(this.#timer);
-    if (this.size > 0) this.#timer = setTimeout(() => this.#check(), this.#checkMs).unref();
+    if (this.size > 0) this.#timer = setTimeout(() => this.#check(), RETAIN_CHECK_MS).unref();
   }
 
   #check(): void {

@@ -4,7 +4,7 @@ import { type Cluster, readCluster } from '../store/cluster.ts';
 import { membersVersion } from '../store/live.ts';
 import { withRefCount } from '../store/ref-count.ts';
 
-export type { ClusterMember, Quorum } from '../store/cluster.ts';
+export type { ClusterMember } from '../store/cluster.ts';
 
 const REFRESH_MS = 5000;
 

@@ -46,11 +46,6 @@ export function getTemplatePath({ report, resource }: TemplateRecord): string {
   return report?.dest ?? resource;
 }
 
-/** Whether the template reads any key under `prefix`. */
-export function templateReadsPrefix({ report }: TemplateRecord, prefix: string): boolean {
-  return (report?.prefixes ?? []).some((each) => prefix.startsWith(each) || each.startsWith(prefix));
-}
-
 /** Caches parsed templates, so that a change reparses only the affected template. */
 const templateCache = new WeakMap<Pair, TemplateRecord>();
 

@@ -154,18 +154,6 @@ export class Wal {
   }
 
   /**
-   * Records the commit index without a dedicated write; it is included in the next append or in `close`. Losing it is
-   * harmless, because the leader resends it (Raft paper, 5.3).
-   */
-  noteCommit(commit: number): void {
-    assert(commit <= this.lastIndex, `log: commit ${commit} is beyond the last entry ${this.lastIndex}`);
-    if (commit <= this.#hardState.commit) return;
-    this.#hardState = { ...this.#hardState, commit };
-    const frame = this.#findOpenFrame();
-    if (frame !== undefined) frame.hardState = this.#hardState;
-  }
-
-  /**
    * Discards the whole log and continues after entry `index` of `term`, because a durable snapshot has replaced it
    * (Raft paper, section 7). `done` behaves as in append.
    */

@@ -14,8 +14,6 @@ import {
 } from '../wire/messages.ts';
 import { hasOverlappingChanges } from './overlap.ts';
 
-/** etcd's default for --max-txn-ops. */
-export const TXN_OPS_MAX = 128;
 /** Maximum transaction nesting depth, regardless of `maxTxnOps`, because evaluation is recursive. */
 export const TXN_DEPTH_MAX = 256;
 

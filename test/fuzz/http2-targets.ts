@@ -2,15 +2,17 @@
  * Fuzz targets for HTTP/2 frames, header blocks, and gRPC and JSON calls to every RPC. Limits must be enforced, every
  * stream must close exactly once, nothing may stay queued, and only client errors may be thrown.
  */
+
 import { Hono } from 'hono';
 import { encode } from '../../core/wire/binary.ts';
 import { toJson } from '../../core/wire/json.ts';
 import { CLIENT_PREFACE, encodeFrame, Flag, FrameType } from '../../lib/grpc/http2/frames.ts';
 import type { HeaderField } from '../../lib/grpc/http2/header-list.ts';
-import { HpackDecoder, HpackEncoder, HpackError } from '../../lib/grpc/http2/hpack.ts';
+import { HpackDecoder, HpackError } from '../../lib/grpc/http2/hpack.ts';
 import type { Http2Stream } from '../../lib/grpc/http2/stream.ts';
 import { createGrpcHandler } from '../../lib/grpc/server/server.ts';
 import { mountGateway } from '../../server/api/gateway/gateway.ts';
+import { HpackEncoder } from '../lib/grpc/http2/hpack-encoder.ts';
 import {
   Client,
   POST,

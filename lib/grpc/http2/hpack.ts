@@ -1,5 +1,5 @@
 /**
- * HPACK (RFC 7541): a decoder with its dynamic table, and encoders. Every request passes through it, so table entries
+ * HPACK (RFC 7541): a decoder with its dynamic table, and an encoder. Every request passes through it, so table entries
  * keep their decoded strings, and a block that repeats recent bytes is not decoded again while the table is unchanged.
  */
 import { type HeaderField, HeaderList, isFieldName, isFieldValue } from './header-list.ts';
@@ -252,11 +252,11 @@ export class HpackDecoder {
 // ---- encoding
 
 /** Upper bound for the bytes that {@link putLiteral} writes. */
-function computeLiteralBytesMax(name: string, value: string): number {
+export function computeLiteralBytesMax(name: string, value: string): number {
   return 16 + name.length + value.length;
 }
 
-function putInteger(out: Uint8Array, at: number, pattern: number, mask: number, value: number): number {
+export function putInteger(out: Uint8Array, at: number, pattern: number, mask: number, value: number): number {
   if (value < mask) {
     out[at] = pattern | value;
     return at + 1;
@@ -277,7 +277,7 @@ function putString(out: Uint8Array, at: number, text: string): number {
 }
 
 /** Writes a literal field; `pattern` and `mask` apply to its first byte (RFC 7541 section 6.2). */
-function putLiteral(
+export function putLiteral(
   out: Uint8Array,
   at: number,
   pattern: number,
@@ -308,65 +308,4 @@ export function encodeHeaderBlock(fields: readonly HeaderField[]): Buffer {
         : putLiteral(out, at, 0, 0x0f, findStaticName(name), name, value);
   }
   return out.subarray(0, at);
-}
-
-/** An encoder with a dynamic table, for clients that repeat the same fields. */
-export class HpackEncoder {
-  #tableBytesMax: number;
-  #tableBytes = 0;
-  /** Field -> number of insertions before it. */
-  readonly #insertionIndexByField = new Map<string, number>();
-  #insertions = 0;
-  #hasPendingSizeUpdate = false;
-
-  constructor(tableBytesMax = DEFAULT_TABLE_BYTES) {
-    this.#tableBytesMax = tableBytesMax;
-  }
-
-  /** Applies the peer's SETTINGS_HEADER_TABLE_SIZE; the next block announces the change. */
-  resize(tableBytesMax: number): void {
-    this.#tableBytesMax = tableBytesMax;
-    this.#hasPendingSizeUpdate = true;
-    this.#evict(tableBytesMax);
-  }
-
-  encode(fields: readonly HeaderField[]): Buffer {
-    let capacity = 8;
-    for (const [name, value] of fields) capacity += computeLiteralBytesMax(name, value);
-    const out = Buffer.allocUnsafe(capacity);
-    let at = 0;
-    if (this.#hasPendingSizeUpdate) {
-      this.#hasPendingSizeUpdate = false;
-      at = putInteger(out, at, 0x20, 0x1f, this.#tableBytesMax);
-    }
-    for (const [name, value] of fields) {
-      const key = `${name}\0${value}`;
-      const insertionIndex = this.#insertionIndexByField.get(key);
-      const index =
-        insertionIndex === undefined
-          ? findStaticField(name, value)
-          : STATIC_ENTRY_COUNT + this.#insertions - insertionIndex;
-      if (index > 0) at = putInteger(out, at, 0x80, 0x7f, index);
-      else {
-        at = putLiteral(out, at, 0x40, 0x3f, findStaticName(name), name, value);
-        this.#insert(key, name.length + value.length + FIELD_OVERHEAD_BYTES);
-      }
-    }
-    return out.subarray(0, at);
-  }
-
-  #insert(key: string, size: number): void {
-    this.#evict(this.#tableBytesMax - size);
-    if (size > this.#tableBytesMax) return;
-    this.#insertionIndexByField.set(key, this.#insertions++);
-    this.#tableBytes += size;
-  }
-
-  #evict(bytes: number): void {
-    for (const key of this.#insertionIndexByField.keys()) {
-      if (this.#tableBytes <= bytes) return;
-      this.#insertionIndexByField.delete(key); // oldest first: a Map preserves insertion order
-      this.#tableBytes -= key.length - 1 + FIELD_OVERHEAD_BYTES;
-    }
-  }
 }

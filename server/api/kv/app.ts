@@ -23,7 +23,7 @@ import { readKey } from './read-key.ts';
 import { parseTarget, type RequestTarget, readKeyTarget } from './target.ts';
 import { TtlLeases } from './ttl-leases.ts';
 import { Watches } from './watch.ts';
-import { WATCH_TIMINGS, type WatchTimings } from './watch-responder.ts';
+import { WATCH_TIMINGS } from './watch-responder.ts';
 
 export interface KvAppOptions extends OpenApiOptions {
   readonly context: RpcContext;
@@ -31,7 +31,6 @@ export interface KvAppOptions extends OpenApiOptions {
   readonly methods: readonly Method[];
   /** Maximum value size. */
   readonly maxRequestBytes: number;
-  readonly watchTimings?: WatchTimings;
 }
 
 const ALLOWED_METHODS = 'GET, HEAD, PUT, DELETE';
@@ -66,8 +65,7 @@ class KvHandler {
     this.#callers = new CallAuthenticator(this.#rpcs, () => context.machine.auth.enabled);
     this.#childrenMethod = createChildrenMethod(context);
     this.#leases = new TtlLeases(this.#rpcs, () => context.machine.lessor);
-    const times = options.watchTimings ?? WATCH_TIMINGS;
-    this.#watches = new Watches(this.#rpcs, times, () => this.#compactRevision, context.stopping);
+    this.#watches = new Watches(this.#rpcs, WATCH_TIMINGS, () => this.#compactRevision, context.stopping);
   }
 
   get #compactRevision(): number {

@@ -26,7 +26,6 @@ export interface RegistryOptions {
   readonly password: string;
   readonly requestTimeoutMs: number;
   readonly log: Logger;
-  readonly pollIntervalMs?: number;
 }
 
 /** A founding member. */
@@ -75,7 +74,7 @@ export class DiscoveryRegistry {
           'waiting for the other members to register with the discovery service',
         );
       }
-      await sleep(this.#options.pollIntervalMs ?? REGISTRY_POLL_MS, signal);
+      await sleep(REGISTRY_POLL_MS, signal);
     }
   }
 

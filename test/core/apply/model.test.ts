@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { isReadOnly } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
-import { checkTxn, TXN_OPS_MAX } from '../../../core/rpc/validate.ts';
+import { checkTxn } from '../../../core/rpc/validate.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import type * as m from '../../../core/wire/messages.ts';
 import { InternalRequest } from '../../../core/wire/stored.ts';
@@ -150,7 +150,7 @@ it('the state machine matches the model for random requests, across compactions 
           continue;
         }
         if ('txn' in s) {
-          if (checkTxn(s.txn, { maxTxnOps: TXN_OPS_MAX }) !== undefined) {
+          if (checkTxn(s.txn, { maxTxnOps: 128 }) !== undefined) {
             seen.invalid++;
             continue;
           }

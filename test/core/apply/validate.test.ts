@@ -1,14 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { hasOverlappingChanges } from '../../../core/rpc/overlap.ts';
-import {
-  checkDeleteRange,
-  checkPut,
-  checkRange,
-  checkTxn,
-  TXN_DEPTH_MAX,
-  TXN_OPS_MAX,
-} from '../../../core/rpc/validate.ts';
+import { checkDeleteRange, checkPut, checkRange, checkTxn, TXN_DEPTH_MAX } from '../../../core/rpc/validate.ts';
 import type { RequestOp } from '../../../core/wire/messages.ts';
 import { scaleRuns } from '../../support/tier.ts';
 import {
@@ -24,7 +17,7 @@ import {
   txnRequest,
 } from './harness.ts';
 
-const limits = { maxTxnOps: TXN_OPS_MAX };
+const limits = { maxTxnOps: 128 };
 
 function check(success: RequestOp[], failure: RequestOp[] = []): string {
   return toResultCode(checkTxn(txnRequest({ success, failure }), limits));

@@ -58,7 +58,7 @@ export class WalDriver {
     if (roll < 12) this.#append(this.lastIndex + 1);
     else if (roll < 14) this.#overwrite();
     else if (roll < 15) this.#vote();
-    else if (roll < 17) this.#noteCommit();
+    else if (roll < 17) this.#commit();
     else if (roll < 19) this.#release();
     else if (this.#random.int(8) === 0) this.#reset();
   }
@@ -89,12 +89,11 @@ export class WalDriver {
     this.#call({ ...this.last, hardState: next }, (done) => this.wal.append([], next, done));
   }
 
-  #noteCommit(): void {
+  #commit(): void {
     const { hardState } = this.last;
     const commit = hardState.commit + this.#random.int(this.lastIndex - hardState.commit + 1);
-    this.wal.noteCommit(commit);
-    // Nothing is written yet; the next call persists the commit index.
-    this.#states[this.#states.length - 1] = { ...this.last, hardState: { ...hardState, commit } };
+    const next = { ...hardState, commit };
+    this.#call({ ...this.last, hardState: next }, (done) => this.wal.append([], next, done));
   }
 
   #release(): void {

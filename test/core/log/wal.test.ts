@@ -160,34 +160,6 @@ describe('overwriting', () => {
   });
 });
 
-describe('noteCommit', () => {
-  it('does not write, and leaves the commit index to the next append or close', () => {
-    const { disk, wal } = createEmptyLog();
-    append(disk, wal, entries(1, 3, 1), makeHardState(1, 0));
-    wal.noteCommit(2);
-    expect(disk.pending).toEqual([]);
-    expect(expectRecovered(disk).hardState.commit).toBe(0);
-    append(disk, wal, [entry(4, 1)]);
-    expect(expectRecovered(disk).hardState).toEqual(makeHardState(1, 2));
-    wal.noteCommit(4);
-    wal.noteCommit(3);
-    expect(() => wal.noteCommit(5)).toThrow('beyond');
-    close(disk, wal);
-    expect(expectRecovered(disk).hardState).toEqual(makeHardState(1, 4));
-  });
-
-  it('does not change a write in progress', () => {
-    const { disk, wal } = createEmptyLog();
-    wal.append(entries(1, 2, 1), makeHardState(1, 0), () => {});
-    wal.append(entries(3, 4, 1), undefined, () => {});
-    wal.noteCommit(4);
-    disk.step();
-    expect(expectRecovered(disk.afterPowerLoss(NONE_SURVIVE)).hardState.commit).toBe(0);
-    disk.step();
-    expect(expectRecovered(disk).hardState.commit).toBe(4);
-  });
-});
-
 describe('reset', () => {
   it('replaces the log with a snapshot and frees the files', () => {
     const { disk, wal } = createEmptyLog();

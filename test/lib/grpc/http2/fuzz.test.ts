@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CLIENT_PREFACE, encodeFrame, Flag, FrameType } from '../../../../lib/grpc/http2/frames.ts';
-import { HpackEncoder } from '../../../../lib/grpc/http2/hpack.ts';
 import { scaleRuns } from '../../../support/tier.ts';
+import { HpackEncoder } from './hpack-encoder.ts';
 import {
   Client,
   destroyClients,

@@ -1,9 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { HeaderField, HeaderList } from '../../../../lib/grpc/http2/header-list.ts';
-import { encodeHeaderBlock, HpackDecoder, HpackEncoder, HpackError } from '../../../../lib/grpc/http2/hpack.ts';
+import { encodeHeaderBlock, HpackDecoder, HpackError } from '../../../../lib/grpc/http2/hpack.ts';
 import { huffmanDecode, huffmanEncode, huffmanLength } from '../../../../lib/grpc/http2/huffman.ts';
 import { scaleRuns } from '../../../support/tier.ts';
+import { HpackEncoder } from './hpack-encoder.ts';
 import { hex } from './support.ts';
 
 const LIST_BYTES_MAX = 16 * 1024;

@@ -1,8 +1,9 @@
 import { getDefaultHighWaterMark } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { encodeFrame, Flag, FrameType, Http2ErrorCode, Setting } from '../../../../lib/grpc/http2/frames.ts';
-import { encodeHeaderBlock, HpackEncoder } from '../../../../lib/grpc/http2/hpack.ts';
+import { encodeHeaderBlock } from '../../../../lib/grpc/http2/hpack.ts';
 import { HTTP2_DEFAULTS, resolveLimits } from '../../../../lib/grpc/http2/limits.ts';
+import { HpackEncoder } from './hpack-encoder.ts';
 import {
   Client,
   data,

@@ -1,7 +1,7 @@
 /** Tests how the agent handles tokens while the store responds with "too many requests". */
 import { Hono } from 'hono';
 import { expect, it, onTestFinished } from 'vitest';
-import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
+import { readAuthStatus } from '../../../../client/etcd/auth-status.ts';
 import type { Client } from '../../../../client/etcd/client.ts';
 import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { CallerCache } from '../../../../registrator/serve/consul/access/callers.ts';
@@ -40,5 +40,5 @@ it.each<[string, (ErrorCode | undefined)[], number]>([
 
 it('does not infer from an overload error that authentication is enabled', async () => {
   const store = { call: () => Promise.reject(rosterError('RequestTooManyRequests')) } as unknown as Client;
-  await expect(isAuthEnabled(store)).rejects.toThrow('too many requests');
+  await expect(readAuthStatus(store)).rejects.toThrow('too many requests');
 });

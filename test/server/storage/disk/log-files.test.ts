@@ -277,14 +277,14 @@ describe('a Wal on LogFiles', () => {
           fromAsyncCallback((done) => wal.append([item], item.index === 1 ? makeHardState(1, 0) : undefined, done)),
         ),
       );
-      wal.noteCommit(wal.lastIndex);
+      await fromAsyncCallback((done) => wal.append([], makeHardState(1, wal.lastIndex), done));
       // Every other round ends without closing the Wal, as if the process had been killed.
       if (round % 2 === 0) await fromAsyncCallback((done) => wal.close(done));
       await fromAsyncCallback((done) => disk.close(done));
       expect(formatEntries(recoverLog().entries)).toEqual(formatEntries(log.slice(0, round * 10 + 10)));
       expect(recoverLog().tail.trusted).toBe(round % 2 === 0);
     }
-    expect(recoverLog().hardState.commit).toBe(50);
+    expect(recoverLog().hardState.commit).toBe(60);
   });
 
   it('creates new segments and recycles released ones', async () => {
