@@ -3,7 +3,6 @@
  * renews it on the source, and is no longer kept alive once it expires there. Never modifies the source.
  */
 
-import pLimit from 'p-limit';
 import { RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import { withRetries } from './retry.ts';
@@ -49,7 +48,7 @@ export class LeaseMirror {
   async mirror(ids: Iterable<bigint>): Promise<number> {
     let granted = 0;
     const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#leases.has(id));
-    await pLimit(CALL_CONCURRENCY).map(unknown, async (id) => {
+    await forEachConcurrently(unknown, async (id) => {
       const { client, call } = this.#source;
       const { TTL, grantedTTL } = await withRetries(call.signal, () => client.leaseTimeToLive(id, call));
       if (TTL <= 0) return;
@@ -73,7 +72,7 @@ export class LeaseMirror {
     while (!signal.aborted) {
       const now = performance.now();
       const due = [...this.#leases].filter(([, { nextCheckAt }]) => nextCheckAt <= now);
-      await pLimit(CALL_CONCURRENCY).map(due, ([id, lease]) =>
+      await forEachConcurrently(due, ([id, lease]) =>
         withRetries(signal, () => this.#checkLease(id, lease), isStoreError),
       );
       await sleep(SCAN_INTERVAL_MS, signal);
@@ -83,7 +82,7 @@ export class LeaseMirror {
   /** Returns the number of leases that are missing on the target or have a shorter TTL there. */
   async countMismatches(): Promise<number> {
     let mismatches = 0;
-    await pLimit(CALL_CONCURRENCY).map([...this.#leases], async ([id, { ttlSeconds }]) => {
+    await forEachConcurrently([...this.#leases], async ([id, { ttlSeconds }]) => {
       const onTarget = await this.#target.client.leaseTimeToLive(id, this.#target.call);
       if (onTarget.TTL > 0 && onTarget.grantedTTL >= ttlSeconds) return;
       // The lease may have expired on the source too.
@@ -138,3 +137,11 @@ const createMirroredLease = (ttlSeconds: number): MirroredLease => ({
   expiresAt: performance.now() + ttlSeconds * 1_000,
   nextCheckAt: computeNextCheck(ttlSeconds),
 });
+
+async function forEachConcurrently<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+  let next = 0;
+  const worker = async (): Promise<void> => {
+    while (next < items.length) await work(items[next++]!);
+  };
+  await Promise.all(Array.from({ length: Math.min(CALL_CONCURRENCY, items.length) }, worker));
+}
