@@ -1,15 +1,9 @@
 /** Finds out which other members are serving; see model/rollouts/availability.ts. */
 import type { KeyValue } from '../../core/wire/messages.ts';
-import {
-  hasEnoughPeers,
-  inferAvailability,
-  type LegacyMemberEvidence,
-  type Peer,
-} from '../../model/rollouts/availability.ts';
-import { parseCall, parseMember, parseTurn } from '../../model/rollouts/records.ts';
+import { hasEnoughPeers, type Peer } from '../../model/rollouts/availability.ts';
+import { parseCall, parseMember } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';
-import { ignoreDenial } from '../kv/denial.ts';
 import { decodeText, type RequestRange } from '../kv/key.ts';
 import { get, put, unchanged } from '../kv/txn.ts';
 import { encodeRecord, type GroupKeys, indexByName, parseRecordName } from './group-keys.ts';
@@ -40,7 +34,6 @@ export class RollCall {
   /** Reads members until there are enough candidates. `lease` is the one that this instance's calls are attached to. */
   async listPeers(ownKeyName: string, required: number, lease: bigint, options: CallOptions): Promise<PeerList> {
     const [members, calls] = [this.#keys.section('members'), this.#keys.section('calls')];
-    let evidence: { readonly found: LegacyMemberEvidence; readonly ranges: readonly RequestRange[] } | undefined;
     for (let limit = required + PAGE_SIZE; ; limit *= 4) {
       const success = [get(members, { limit }), get(calls), get(this.#keys.section('turns'), { count_only: true })];
       const { responses } = await this.#client.txn({ success }, options);
@@ -49,13 +42,10 @@ export class RollCall {
       const peers: Peer[] = [];
       for (const [keyName, text] of indexByName(page!.kvs)) {
         const member = keyName === ownKeyName ? undefined : parseMember(text);
-        if (member === undefined) continue;
-        if (member.availability === undefined) evidence ??= await this.#readEvidence(options);
-        const availability = member.availability ?? inferAvailability(keyName, member, evidence!.found);
-        peers.push({ keyName, member, availability, call: ownCalls.get(keyName) });
+        if (member !== undefined) peers.push({ keyName, member, call: ownCalls.get(keyName) });
       }
       if (!page!.more || hasEnoughPeers(peers, required, performance.now()))
-        return { peers, hasTurns: turns!.count > 0, ranges: [members, calls, ...(evidence?.ranges ?? [])] };
+        return { peers, hasTurns: turns!.count > 0, ranges: [members, calls] };
     }
   }
 
@@ -85,20 +75,5 @@ export class RollCall {
     }
     for (const name of this.#sentCalls.keys()) if (!calls.has(name)) this.#sentCalls.delete(name);
     return calls;
-  }
-
-  async #readEvidence(options: CallOptions): Promise<{ found: LegacyMemberEvidence; ranges: RequestRange[] }> {
-    const success = [get(this.#keys.section('unhealthy'), { keys_only: true }), get(this.#keys.section('turns'))];
-    const [unhealthy = [], turns = []] = (await this.#client.txn({ success }, options)).responses.map(
-      ({ response_range }) => response_range!.kvs,
-    );
-    const range = this.#keys.overrides('');
-    const overrides = range && (await this.#client.range(range, options).catch(ignoreDenial));
-    const found = {
-      unhealthy: new Set(unhealthy.map(parseRecordName)),
-      restarting: new Set(turns.flatMap(({ value }) => parseTurn(decodeText(value))?.instance ?? [])),
-      overrides: indexByName(overrides?.kvs ?? []),
-    };
-    return { found, ranges: range && overrides ? [range] : [] };
   }
 }

@@ -40,8 +40,8 @@ export function countRequired(
 }
 
 /**
- * Matches by name, for a member that does not register itself or is older than version 0.5.0. `overrides` are those of
- * the service that its group is named after, by instance ID. A default ID starts with the hostname.
+ * Matches by name, for a member that does not register itself. `overrides` are those of the service that its group is
+ * named after, by instance ID. A default ID starts with the hostname.
  */
 export function isDrainedByName(instance: string, overrides: ReadonlyMap<string, string>): boolean {
   return [...overrides].some(([id, text]) => {
@@ -51,31 +51,10 @@ export function isDrainedByName(instance: string, overrides: ReadonlyMap<string,
   });
 }
 
-/** What is known about the members that are older than version 0.5.0, besides their records. */
-export interface LegacyMemberEvidence {
-  /** The last segments of the keys of the members that are starting or unhealthy. */
-  readonly unhealthy: ReadonlySet<string>;
-  /** The instances that have a turn. */
-  readonly restarting: ReadonlySet<string>;
-  readonly overrides: ReadonlyMap<string, string>;
-}
-
-export function inferAvailability(
-  keyName: string,
-  { instance, state }: RolloutMember,
-  evidence: LegacyMemberEvidence,
-): Availability {
-  if (state === 'restarting' || evidence.restarting.has(instance)) return 'restarting';
-  if (state === 'starting') return 'starting';
-  if (state === 'unhealthy' || evidence.unhealthy.has(keyName)) return 'unhealthy';
-  return isDrainedByName(instance, evidence.overrides) ? 'drained' : 'serving';
-}
-
 /** Another member of the group. */
 export interface Peer {
   readonly keyName: string;
   readonly member: RolloutMember;
-  readonly availability: Availability;
   /** This instance's latest call to it. */
   readonly call: { readonly sentMs: number; readonly isAnswered: boolean } | undefined;
 }
@@ -87,14 +66,11 @@ export type RollCallStep =
   | { readonly kind: 'listen'; readonly untilMs: number }
   | { readonly kind: 'blocked'; readonly shortage: Shortage };
 
-/** Older members answer no calls, so their records must suffice. */
-const needsCall = ({ member }: Peer): boolean => member.availability !== undefined;
-
 const isUnresponsive = ({ call }: Peer, nowMs: number): boolean =>
   call !== undefined && !call.isAnswered && nowMs >= call.sentMs + ANSWER_MS;
 
 const listCandidates = (peers: readonly Peer[], nowMs: number): Peer[] =>
-  peers.filter((peer) => peer.availability === 'serving' && !isUnresponsive(peer, nowMs));
+  peers.filter((peer) => peer.member.availability === 'serving' && !isUnresponsive(peer, nowMs));
 
 /** Whether reading more of the group's members cannot help. */
 export const hasEnoughPeers = (peers: readonly Peer[], required: number, nowMs: number): boolean =>
@@ -106,17 +82,17 @@ export function decideRollCall(peers: readonly Peer[], required: number, nowMs: 
     const unavailable = peers
       .filter((peer) => !candidates.includes(peer))
       .slice(0, UNAVAILABLE_LISTED_MAX)
-      .map(({ member, availability }) => ({
-        instance: member.instance,
+      .map(({ member: { instance, availability } }) => ({
+        instance,
         cause: availability === 'serving' ? ('unresponsive' as const) : availability,
       }));
     return { kind: 'blocked', shortage: { required, serving: candidates.length, unavailable } };
   }
   const isRecent = ({ call }: Peer): boolean => call !== undefined && nowMs < call.sentMs + ANSWER_MS;
-  const isConfirmed = (peer: Peer): boolean => !needsCall(peer) || (isRecent(peer) && peer.call?.isAnswered === true);
+  const isConfirmed = (peer: Peer): boolean => isRecent(peer) && peer.call?.isAnswered === true;
   const confirmed = candidates.filter(isConfirmed);
   if (confirmed.length >= required) return { kind: 'confirmed', untilMs: findExpiry(confirmed, nowMs) };
-  const chosen = candidates.filter(needsCall).slice(0, required + SPARE_CALLS);
+  const chosen = candidates.slice(0, required + SPARE_CALLS);
   const due = chosen.filter((peer) => !isRecent(peer));
   if (due.length > 0) return { kind: 'call', peers: due };
   return { kind: 'listen', untilMs: findExpiry(chosen, nowMs) };

@@ -172,10 +172,6 @@ export const findBlockedMember = ({
 }: GroupProgress): (RolloutMember & { readonly shortage: Shortage }) | undefined =>
   members.find((member): member is MemberRecord & { shortage: Shortage } => member.shortage !== undefined);
 
-/** Lists the members that are older than version 0.5.0, and so obey neither `minAvailable` nor a pause. */
-export const listOlderMembers = ({ members }: GroupProgress): RolloutMember[] =>
-  members.filter(({ availability }) => availability === undefined);
-
 /** Names the members that cannot see a pause of the prefix that the groups were read for. */
 export const listUnpausableNames = (groups: readonly GroupProgress[]): string[] => [
   ...new Set(groups.flatMap(({ records }) => records.flatMap((each) => (each.ignoresPause ? each.instance : [])))),

@@ -1,9 +1,8 @@
 /**
  * The stored records of a rollout group. They contain no configuration values.
  *
- * They are stored among the subscriber reports for the group's prefix, the only place where the version 0.3.0 presets
- * let an instance write. Each record is therefore also a valid report, which version 0.3.0 attributes to a prefix that
- * no configuration uses.
+ * They are stored among the subscriber reports for the group's prefix, where the presets let an instance write. Each
+ * record is therefore also a valid report, which readers attribute to a prefix that no configuration uses.
  */
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isString, parseObjectOrEmpty } from '../json.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
@@ -82,7 +81,7 @@ export interface Turn {
 export interface Halt extends Turn {
   /** A phrase that follows the instance name in a message. */
   readonly reason: string;
-  /** Which log has the program's output, such as `roster exec on host-1`. Absent before version 0.5.0. */
+  /** Which log has the program's output, such as `roster exec on host-1`. */
   readonly log?: string | undefined;
   /** Set if `instance` has not failed, but was the first that a pause held back. */
   readonly pause?: Pause | undefined;
@@ -130,7 +129,6 @@ export interface HaltSummary extends Pick<Halt, 'instance' | 'reason' | 'log' | 
   readonly hasOtherCause?: boolean | undefined;
 }
 
-/** The optional fields after `halt` are absent before version 0.5.0. */
 export interface RolloutMember extends GroupName {
   readonly instance: string;
   readonly state: MemberState;
@@ -142,8 +140,7 @@ export interface RolloutMember extends GroupName {
   readonly reason?: string | undefined;
   /** The halt that blocks the instance if it is `halted`. */
   readonly halt?: HaltSummary | undefined;
-  /** Only a member that reports this obeys `minAvailable` and pauses, and answers calls. */
-  readonly availability?: Availability | undefined;
+  readonly availability: Availability;
   /** The release of this prefix that the application is running, if known. */
   readonly runs?: number | undefined;
   /** The health check that the application is not passing. */
@@ -156,7 +153,7 @@ export interface RolloutMember extends GroupName {
 }
 
 export const ABANDONED_REASON = 'disappeared during its restart';
-/** Only version 0.4.0 shows this to operators. */
+/** Every halt needs a reason, although operators see the pause instead. */
 export const PAUSED_REASON = 'is held back by a pause';
 
 export function formatRecord(rollout: Turn | Halt | Crash | Call | Baseline | RolloutMember | undefined): string {
@@ -212,7 +209,7 @@ export function parseMember(text: string): RolloutMember | undefined {
     [reason, check].every(isOptionalString) &&
     (halt === undefined || isHaltSummary(halt)) &&
     // A later version may add availabilities.
-    isOptionalString(availability) &&
+    isString(availability) &&
     (shortage === undefined || isShortage(shortage));
   return isValid ? (fields as unknown as RolloutMember) : undefined;
 }

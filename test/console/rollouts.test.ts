@@ -123,7 +123,6 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await waitForRolloutText('Rolling out web: 1 of 3 instances updated');
     await waitForRow('web-2 Updating Restarting');
     await waitForTitle('Release 1 is stable, running on 1/3 instances.');
-    await waitForRolloutText(/older than version 0.5.0.*: web-1, web-2,? and web-3/);
     await page.getByRole('button', { name: WEB.prefix }).click();
     expect(await page.locator('.prefixes a').allTextContents()).toEqual([WEB.prefix]);
     await page.keyboard.press('Escape');
@@ -167,7 +166,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
       ...buildApiKeys(
         'readers',
         'api-1',
-        { ...API, instance: 'api-1', state: 'current', stamps: {}, release: 7 },
+        { ...API, instance: 'api-1', state: 'current', availability: 'serving', stamps: {}, release: 7 },
         SHARED,
       ),
       ...buildApiInstance('api-2', first, {}, true),

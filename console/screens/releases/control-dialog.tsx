@@ -4,7 +4,7 @@ import { formatPauseKey } from '../../../model/releases/key-layout.ts';
 import type { Reports } from '../../../model/rollout-status/rows.ts';
 import { formatResumeKey } from '../../../model/rollouts/controls.ts';
 import { pauseRollouts, resumeRollouts } from '../../../model/rollouts/operations.ts';
-import { listOlderMembers, listUnpacedSubscribers, listUnpausableNames } from '../../../model/rollouts/progress.ts';
+import { listUnpacedSubscribers, listUnpausableNames } from '../../../model/rollouts/progress.ts';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { recheckHalts } from '../../fleet/rollouts.ts';
 import { buildPauseCommands, buildResumeCommands, ROSTERCTL_ONLY } from '../../releases/commands.ts';
@@ -74,7 +74,6 @@ export function ControlDialog({ prefix, control, reports, onClose }: Props): JSX
         </p>
       ) : null}
       <p>{effect}</p>
-      {control === 'pause' ? <OlderMembers groups={reports.groups} /> : null}
       {control === 'pause' ? <UnpausableMembers groups={reports.groups} /> : null}
       {unpaced.length === 0 ? null : (
         <p class="warn">
@@ -84,17 +83,6 @@ export function ControlDialog({ prefix, control, reports, onClose }: Props): JSX
         </p>
       )}
     </FormDialog>
-  );
-}
-
-export function OlderMembers({ groups }: Pick<Reports, 'groups'>): JSX.Element | null {
-  const older = groups.flatMap(listOlderMembers).map(({ instance }) => ({ name: instance }));
-  return older.length === 0 ? null : (
-    <p class="warn">
-      {t('These instances are older than version 0.5.0, and ignore --min-available and pauses: {names}', {
-        names: formatNames(older),
-      })}
-    </p>
   );
 }
 

@@ -3,13 +3,13 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import type { Row } from '../../../model/rollout-status/rows.ts';
-import { type GroupProgress, isRollingOut, listOlderMembers } from '../../../model/rollouts/progress.ts';
+import { type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { describePause, explainStops } from '../../fleet/rollout-text.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { type Control, ControlDialog, mayControl, OlderMembers, UnpausableMembers } from './control-dialog.tsx';
+import { type Control, ControlDialog, mayControl, UnpausableMembers } from './control-dialog.tsx';
 import { type Controls, type Rollback, StopActions } from './stop-actions.tsx';
 import { countUpdated } from './summary.ts';
 import { usePause } from './use-pause.ts';
@@ -49,7 +49,7 @@ export function Rollouts({ state, reports, rollback }: Props): JSX.Element {
     ) : null;
   return (
     <>
-      {shown.length > 0 || isIdlePause || groups.flatMap(listOlderMembers).length > 0 ? (
+      {shown.length > 0 || isIdlePause ? (
         <section class="rollouts" aria-label={t('Rollouts')}>
           {isIdlePause ? (
             <div>
@@ -68,7 +68,6 @@ export function Rollouts({ state, reports, rollback }: Props): JSX.Element {
             />
           ))}
           {pause === undefined && shown.some(isPausable) ? renderButton('pause', t('Pause…')) : null}
-          <OlderMembers groups={groups} />
           {pause === undefined ? null : <UnpausableMembers groups={groups} />}
         </section>
       ) : null}

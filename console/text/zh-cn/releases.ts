@@ -16,8 +16,6 @@ export const releases: Readonly<Record<string, string>> = {
     '在恢复或回滚之前，轮流重启的实例不会应用变更。',
   'These instances may not read the releases, and so ignore a pause: {names}':
     '这些实例无权读取配置发布，因此会忽略暂停：{names}',
-  'These instances are older than version 0.5.0, and ignore --min-available and pauses: {names}':
-    '这些实例的版本低于 0.5.0，会忽略 --min-available 和暂停：{names}',
   'These instances take no turns, and still get every change at once: {names}':
     '这些实例不参与轮流重启，仍会立即收到所有变更：{names}',
   'No earlier release is known to be good. Choose a release from the list, or publish a fix.':

@@ -18,7 +18,7 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';
-import { warnOlderMembers, warnUnpausableMembers } from '../rollouts/format.ts';
+import { warnUnpausableMembers } from '../rollouts/format.ts';
 import { formatDetail, suggestResume } from '../rollouts/problems.ts';
 import { formatConfigCommand, suggestUndo } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
@@ -86,7 +86,6 @@ async function pause(context: Context, args: readonly string[]): Promise<void> {
     context.warn("Warning: cannot confirm the pause: no permission to read the instances' reports");
     return;
   }
-  warnOlderMembers(context, groups);
   warnUnpausableMembers(context, groups);
   const unpaced = listUnpacedSubscribers((await readIfPermitted(store, reader.readSubscribers(state))) ?? [], groups);
   if (unpaced.length > 0)

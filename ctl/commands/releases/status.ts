@@ -25,7 +25,7 @@ import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
-import { describeGroup, describeMember, warnOlderMembers, warnUnpausableMembers } from '../rollouts/format.ts';
+import { describeGroup, describeMember, warnUnpausableMembers } from '../rollouts/format.ts';
 import { describePause } from '../rollouts/problems.ts';
 import { formatConfigCommand } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
@@ -119,7 +119,6 @@ export async function showStatus(context: Context, args: readonly string[], all:
   if (format === 'json') context.print(formatJson(statuses, unreported, isOverview));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
-  warnOlderMembers(context, allGroups);
   warnHeld(context, unreported.rows);
   warnLost(context, unreported.rows.filter(isLost));
   if (unreported.rows.some(isHeld)) context.exitCode = EXIT_OUT_OF_SYNC;

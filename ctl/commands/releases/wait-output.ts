@@ -29,9 +29,7 @@ const countUnpaced = (rows: readonly Row[]): number => rows.filter((row) => row.
 
 const indent = (lines: readonly string[]): string => lines.map((line) => `\n  ${line}`).join('');
 
-export const listGroups = (rows: readonly Row[]): GroupProgress[] => [
-  ...new Set(rows.flatMap(({ group }) => group ?? [])),
-];
+const listGroups = (rows: readonly Row[]): GroupProgress[] => [...new Set(rows.flatMap(({ group }) => group ?? []))];
 
 /** Returns one message for each group that waits for more instances to serve. */
 export const describeShortages = (rows: readonly Row[]): string[] =>

@@ -10,7 +10,6 @@ import { hasUnreleasedValues, isFinished, listRows } from '../../../model/rollou
 import { RolloutWait } from '../../../model/rollout-status/wait.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { warnOlderMembers } from '../rollouts/format.ts';
 import { createTimeoutOption } from '../services/wait-until.ts';
 import { ChangeGuard } from './change-guard.ts';
 import { openReader } from './releases.ts';
@@ -20,7 +19,6 @@ import {
   describeSuccess,
   describeTally,
   explainFailure,
-  listGroups,
   toJson,
   type WaitResult,
 } from './wait-output.ts';
@@ -65,7 +63,6 @@ export async function waitForRollout(
   const elapsedMs = performance.now() - startMs;
   const failure = explainFailure(result);
   warnLost(context, result.lost);
-  warnOlderMembers(context, listGroups(result.awaited));
   const watchers = failure === undefined ? await readWatchers(context, result.awaited) : [];
   for (const each of watchers) context.warn(describeWatchers(each));
   if (context.globals.format === 'json')

@@ -6,7 +6,6 @@ import {
   findBlockedMember,
   type GroupProgress,
   isRollingOut,
-  listOlderMembers,
   listUnpausableNames,
 } from '../../../model/rollouts/progress.ts';
 import type { MemberState, RolloutMember } from '../../../model/rollouts/records.ts';
@@ -29,13 +28,6 @@ export const formatCount = (rows: readonly Row[]): string =>
 export const listNames = (rows: readonly Row[]): string[] => [...new Set(rows.map(({ name }) => name))];
 
 export const toRowJson = ({ name, state, cause, group }: Row): object => ({ name, state, cause, group: group?.group });
-
-export function warnOlderMembers(context: Context, groups: readonly GroupProgress[]): void {
-  const names = [...new Set(groups.flatMap(listOlderMembers).map(({ instance }) => instance))];
-  if (names.length === 0) return;
-  const list = sanitizeForTerminal(formatNameList(names));
-  context.warnOnce(`Warning: these instances run 0.4.0, and ignore --min-available and pauses:\n  ${list}`);
-}
 
 export function warnUnpausableMembers(context: Context, groups: readonly GroupProgress[]): void {
   const names = listUnpausableNames(groups);

@@ -19,7 +19,7 @@ export function buildMemberKeys(
   instance: string,
   fields: Pick<RolloutMember, 'state' | 'reason'> & Partial<Pick<RolloutMember, 'stamps'>>,
 ): Keys {
-  const record = formatRecord({ ...group, instance, stamps: {}, ...fields });
+  const record = formatRecord({ ...group, instance, stamps: {}, availability: 'serving', ...fields });
   return { [formatGroupPrefix(group) + SECTIONS.members + instance]: record };
 }
 

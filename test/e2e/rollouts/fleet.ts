@@ -40,10 +40,8 @@ export interface InstanceOptions {
   readonly fields?: string;
   /** Replaces the template, which otherwise renders `pool`. */
   readonly template?: string;
-  /** Path to the compiled `roster` of another version, which is started without rollout flags. */
+  /** Path to the compiled `roster` of another version. */
   readonly main?: string;
-  /** Set if `main` is 0.4.0 or later, to start it with the rollout flags after all. */
-  readonly hasRollouts?: boolean;
 }
 
 export interface Instance {
@@ -194,14 +192,13 @@ export class Fleet {
   }
 
   #listExecArgs(kind: SupervisorKind, { name, port, program }: InstanceSpec, options: InstanceOptions): string[] {
-    const { minHealthy = '200ms', deadline, prefixes = [PREFIX], user, flags = [], main } = options;
-    const hasRollouts = options.hasRollouts ?? main === undefined;
+    const { minHealthy = '200ms', deadline, prefixes = [PREFIX], user, flags = [] } = options;
     const service = `--name web --ip 127.0.0.1 --hostname ${name} --tags blue --attr zone=a`;
     return [
       ...(kind === 'roster exec' ? ['exec'] : ['registrator', 'exec', ...service.split(' ')]),
       ...`--endpoints ${this.endpoint} --instance ${name} --config ${prefixes.join(' ')}`.split(' '),
-      ...(hasRollouts ? ['--port', `${port}`] : []),
-      ...(hasRollouts && minHealthy !== null ? ['--min-healthy', minHealthy] : []),
+      ...['--port', `${port}`],
+      ...(minHealthy !== null ? ['--min-healthy', minHealthy] : []),
       ...(deadline === undefined ? [] : ['--healthy-deadline', deadline]),
       ...(user === undefined ? [] : ['--user', `${user}:pw`]),
       ...flags,

@@ -1,4 +1,4 @@
-/** Tests groups that mix 0.4.0 and this version, with the permissions that 0.4.0's presets granted. */
+/** Tests groups that mix the last released version and this one, with the permissions of the former's presets. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -6,29 +6,26 @@ import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vit
 import type { listGrants } from '../../../model/access/presets.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { RELEASED_COMMITS } from '../../support/released-versions.ts';
-import { rosterMain } from '../../support/roster.ts';
+import { LAST_RELEASED } from '../../support/released-versions.ts';
 import { byTier, SOAK_ONLY } from '../../support/tier.ts';
 import { buildVersion, hasCommit, type VersionBuild } from '../cluster/releases.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
 
-type Store = 'Roster' | 'etcd' | 'etcd-oldest';
+type Store = 'Roster' | 'etcd';
 
-const VERSION_0_4 = RELEASED_COMMITS['0.4.0'];
-/** 0.4.0 cannot take a turn on etcd 3.7, so that version has its own test. */
-const STORES = byTier<Store[]>({ ci: ['Roster'], soak: ['Roster', 'etcd-oldest'] });
-const OLDER_WARNING = 'these instances run 0.4.0, and ignore --min-available and pauses:\n  web-1\n';
+const { commit, version } = LAST_RELEASED;
+const STORES = byTier<Store[]>({ ci: ['Roster'], soak: ['Roster', 'etcd'] });
 
 let old: VersionBuild;
 let listOldGrants: typeof listGrants;
 
 beforeAll(async () => {
-  old = buildVersion(VERSION_0_4);
+  old = buildVersion(commit);
   listOldGrants = (await import(pathToFileURL(join(old.folder, 'dist/model/access/presets.js')).href)).listGrants;
 });
 afterAll(() => old?.remove());
 
-/** web-1 runs 0.4.0, and the others run this version. All are serving `10`. */
+/** web-1 runs the last released version, and the others run this version. All are serving `10`. */
 async function startFleet(context: TestContext, store: Store, size: number): Promise<Fleet> {
   const fleet = await Fleet.start(
     context,
@@ -51,7 +48,7 @@ async function startFleet(context: TestContext, store: Store, size: number): Pro
   for (const line of ['user add root:pw', 'auth enable']) await fleet.ctlOk(line);
   fleet.user = 'publisher';
   await fleet.publishOk('10');
-  await fleet.add('registrator exec', 1, { user: 'web', main: old.main, hasRollouts: true });
+  await fleet.add('registrator exec', 1, { user: 'web', main: old.main });
   await fleet.add('registrator exec', size - 1, { user: 'web' });
   await fleet.waitUntilSettled();
   await fleet.waitForReports();
@@ -62,7 +59,7 @@ function expectNoPermissionProblems({ instances }: Fleet): void {
   for (const { process } of instances) expect(process.stderr).not.toMatch(/permission|denied|coordinat/i);
 }
 
-/** Runs the views of 0.4.0's rosterctl while the store has a key that contains each of `keyParts`. */
+/** Runs the views of the older rosterctl while the store has a key that contains each of `keyParts`. */
 async function expectOldCtlToRead(fleet: Fleet, keyParts: readonly string[]): Promise<void> {
   await waitUntil(async () => {
     const keys = await fleet.ctlOk('get --prefix --keys-only /_roster/', 'root');
@@ -84,12 +81,11 @@ async function expectOldCtlToRead(fleet: Fleet, keyParts: readonly string[]): Pr
   }
 }
 
-describe.skipIf(!hasCommit(VERSION_0_4)).each(STORES)('with 0.4.0 on %s', CONCURRENT_TEST_OPTIONS, (store) => {
-  it('rolls out, rolls back a halt, pauses, and waits for a drained older instance', async (context) => {
+describe.skipIf(!hasCommit(commit)).each(STORES)(`with ${version} on %s`, CONCURRENT_TEST_OPTIONS, (store) => {
+  it('rolls out, rolls back a halt, pauses, and waits for a drained instance of either version', async (context) => {
     const fleet = await startFleet(context, store, 2);
     expect(await fleet.ctlOk(`config publish ${PREFIX} pool=20 -m Test --wait`)).toContain('2 of 2 instances updated');
     expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
-    expect((await fleet.ctl(`config status ${PREFIX}`)).stderr).toContain(OLDER_WARNING);
 
     fleet.setFault('30', 'crashing');
     expect(await fleet.publish('30', '--wait')).toMatchObject({ code: 1, stderr: expect.stringContaining('halted') });
@@ -98,29 +94,30 @@ describe.skipIf(!hasCommit(VERSION_0_4)).each(STORES)('with 0.4.0 on %s', CONCUR
     expect(await fleet.fetchServedValues()).toEqual(['20', '20']);
     expect(new Set(fleet.listInstancesByEvent('30')).size).toBe(1);
 
-    // The older instance may or may not restart before the newer one turns the pause into a halt.
-    expect(await fleet.ctl(`config pause ${PREFIX}`)).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining(OLDER_WARNING),
-    });
+    await fleet.ctlOk(`config pause ${PREFIX}`);
     await fleet.publishOk('40');
     await fleet.waitForStatus('Rollout of web: paused');
     await expectOldCtlToRead(fleet, [`${PREFIX}pause`, `${PREFIX}failed`]);
-    expect(fleet.listInstancesByEvent('40')).not.toContain('web-2');
+    expect(fleet.listInstancesByEvent('40')).toEqual([]);
     expect(await fleet.ctlOk(`config resume ${PREFIX} --wait`)).toContain('2 of 2 instances updated');
     expect(await fleet.fetchServedValues()).toEqual(['40', '40']);
 
-    await fleet.ctlOk('service drain web --node web-1', 'root');
-    const publishing = fleet.publish('50', '--wait');
-    await fleet.waitForStatus('Rollout of web: blocked', 'web-1 (drained)');
-    expect(fleet.listInstancesByEvent('50')).not.toContain('web-2');
-    await fleet.ctlOk('service resume web --node web-1', 'root');
-    expect(await publishing).toMatchObject({ code: 0, stdout: expect.stringContaining('2 of 2 instances updated') });
-    expect(await fleet.fetchServedValues()).toEqual(['50', '50']);
+    for (const [drained, serving, pool] of [
+      ['web-1', 'web-2', '50'],
+      ['web-2', 'web-1', '60'],
+    ] as const) {
+      await fleet.ctlOk(`service drain web --node ${drained}`, 'root');
+      const publishing = fleet.publish(pool, '--wait');
+      await fleet.waitForStatus('Rollout of web: blocked', `${drained} (drained)`);
+      expect(fleet.listInstancesByEvent(pool)).not.toContain(serving);
+      await fleet.ctlOk(`service resume web --node ${drained}`, 'root');
+      expect(await publishing).toMatchObject({ code: 0, stdout: expect.stringContaining('2 of 2 instances updated') });
+      expect(await fleet.fetchServedValues()).toEqual([pool, pool]);
+    }
     expectNoPermissionProblems(fleet);
   });
 
-  it('records calls and crashes that the older rosterctl ignores', SOAK_ONLY, async (context) => {
+  it('records calls and crashes that the older rosterctl reads', SOAK_ONLY, async (context) => {
     const fleet = await startFleet(context, store, 3);
     const last = fleet.instances[2]!;
 
@@ -146,25 +143,6 @@ describe.skipIf(!hasCommit(VERSION_0_4)).each(STORES)('with 0.4.0 on %s', CONCUR
     }
     await fleet.waitForStatus('web-3 keeps crashing');
     await expectOldCtlToRead(fleet, ['/web/crashes/']);
-    expectNoPermissionProblems(fleet);
-  });
-});
-
-describe.skipIf(!hasCommit(VERSION_0_4))('with 0.4.0 on etcd 3.7', SOAK_ONLY, () => {
-  it('finishes a rollout once the older instance is upgraded', async (context) => {
-    const fleet = await startFleet(context, 'etcd', 2);
-    const older = fleet.instances[0]!;
-    await fleet.publishOk('20');
-    await waitUntil(async () =>
-      expect(await fleet.ctlOk(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/web/queue/`)).toContain('"web-1"'),
-    );
-    expect((await fleet.ctl(`config status ${PREFIX}`)).stderr).toContain(OLDER_WARNING);
-    expectNoPermissionProblems(fleet);
-
-    await older.process.kill('SIGTERM');
-    older.process = fleet.spawn(process.execPath, [rosterMain, ...older.process.child.spawnargs.slice(2)]);
-    await fleet.waitUntilServing('20');
-    await fleet.waitUntilSettled();
     expectNoPermissionProblems(fleet);
   });
 });

@@ -30,7 +30,17 @@ const createHalt = (previous = createChange(1), change = createChange(2), fields
 function createGroup(runs: number[], halts: ReportedHalt[] = [], fields: Partial<MemberRecord> = {}): GroupProgress {
   const name = { prefix: WEB, group: 'web' };
   const members = runs.map((each): MemberRecord => {
-    return { ...name, instance: 'a', processKey: 'a', state: 'halted', stamps: {}, release: 2, runs: each, ...fields };
+    return {
+      ...name,
+      instance: 'a',
+      processKey: 'a',
+      state: 'halted',
+      availability: 'serving',
+      stamps: {},
+      release: 2,
+      runs: each,
+      ...fields,
+    };
   });
   return { ...name, members, records: members, turns: 0, halts, blocked: [], crashes: [] };
 }

@@ -15,7 +15,15 @@ const createSubscriber = (fields: Partial<Subscriber>): Subscriber => {
   return { name: 'a', labels: {}, runs: 2, due: 2, rejection: undefined, entry, reporters: [], ...fields };
 };
 const createMember = (fields: Partial<MemberRecord>): MemberRecord => {
-  return { ...GROUP, instance: 'a', processKey: 'a', state: 'current', stamps: NEW, ...fields };
+  return {
+    ...GROUP,
+    instance: 'a',
+    processKey: 'a',
+    state: 'current',
+    availability: 'serving',
+    stamps: NEW,
+    ...fields,
+  };
 };
 const createGroup = (members: MemberRecord[], fields: Partial<GroupProgress> = {}): GroupProgress => {
   return { ...GROUP, members, records: members, turns: 0, blocked: [], crashes: [], halts: [], ...fields };

@@ -4,7 +4,6 @@ import {
   ANSWER_MS,
   countRequired,
   decideRollCall,
-  inferAvailability,
   isDrainedByName,
   type Peer,
 } from '../../../model/rollouts/availability.ts';
@@ -12,13 +11,18 @@ import { createInstance, type InstanceEvent, transition, type ValueSet } from '.
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
 import type { RolloutMember } from '../../../model/rollouts/records.ts';
 
-const MEMBER: RolloutMember = { prefix: '/config/web/', group: 'web', instance: 'a', state: 'current', stamps: {} };
+const MEMBER: Omit<RolloutMember, 'availability'> = {
+  prefix: '/config/web/',
+  group: 'web',
+  instance: 'a',
+  state: 'current',
+  stamps: {},
+};
 const NOW_MS = 100_000;
 
 const peers = fc.array(
   fc.record({
     availability: fc.constantFrom('serving', 'serving', 'drained', 'restarting', 'starting', 'unhealthy'),
-    isOlder: fc.boolean(),
     call: fc.option(
       fc.record({ sentMs: fc.integer({ min: NOW_MS - 2 * ANSWER_MS, max: NOW_MS }), isAnswered: fc.boolean() }),
       { nil: undefined },
@@ -29,15 +33,13 @@ const peers = fc.array(
 it('permits a turn only on recent answers, and reaches a decision if the called members answer', () => {
   fc.assert(
     fc.property(peers, fc.nat(5), (fields, required) => {
-      let all = fields.map(({ availability, isOlder, call }, index): Peer => {
-        const member = { ...MEMBER, instance: `${index}`, availability: isOlder ? undefined : availability };
-        return { keyName: `${index}`, member, availability, call: isOlder ? undefined : call };
+      let all = fields.map(({ availability, call }, index): Peer => {
+        const member = { ...MEMBER, instance: `${index}`, availability };
+        return { keyName: `${index}`, member, call };
       });
       const first = decideRollCall(all, required, NOW_MS);
       const witnesses = all.filter(
-        ({ availability, member, call }) =>
-          availability === 'serving' &&
-          (!member.availability || (call?.isAnswered && call.sentMs > NOW_MS - ANSWER_MS)),
+        ({ member, call }) => member.availability === 'serving' && call?.isAnswered && call.sentMs > NOW_MS - ANSWER_MS,
       );
       expect(first.kind === 'confirmed').toBe(witnesses.length >= required);
       if (first.kind === 'blocked' || first.kind === 'confirmed') return;
@@ -50,8 +52,8 @@ it('permits a turn only on recent answers, and reaches a decision if the called 
 });
 
 it('names the members that are missing from a shortage', () => {
-  const createPeer = (instance: string, availability: Peer['availability'], call?: Peer['call']): Peer => {
-    return { keyName: instance, member: { ...MEMBER, instance, availability }, availability, call };
+  const createPeer = (instance: string, availability: RolloutMember['availability'], call?: Peer['call']): Peer => {
+    return { keyName: instance, member: { ...MEMBER, instance, availability }, call };
   };
   const all = [
     createPeer('a', 'serving'),
@@ -104,14 +106,4 @@ it.each([
   ['h1', 'damaged', false],
 ])('matches the member h1 with the override of %s, %s', (id, text, expected) => {
   expect(isDrainedByName('h1', new Map([[id, text]]))).toBe(expected);
-});
-
-it.each([
-  [{}, 'serving'],
-  [{ unhealthy: new Set(['key']) }, 'unhealthy'],
-  [{ restarting: new Set(['a']) }, 'restarting'],
-  [{ overrides: new Map([['a', '{"weight":0}']]) }, 'drained'],
-])('infers the availability of an older member from %o', (evidence, expected) => {
-  const none = { unhealthy: new Set<string>(), restarting: new Set<string>(), overrides: new Map<string, string>() };
-  expect(inferAvailability('key', MEMBER, { ...none, ...evidence })).toBe(expected);
 });

@@ -70,7 +70,7 @@ describe('rollout records', () => {
     const holders = fc.array(fc.constantFrom(...processes), { minLength: 3, maxLength: 3 });
     fc.assert(
       fc.property(fc.shuffledSubarray(directories, { minLength: 1 }), holders, (visible, holders) => {
-        const rollout = { ...name, instance: 'host', state: 'current', stamps: {} };
+        const rollout = { ...name, instance: 'host', state: 'current', availability: 'serving', stamps: {} };
         const entries = visible.flatMap((directory, index) =>
           processes.map((process) => ({
             key: directory + (process === holders[index] ? 'host' : `host@${process}`),
@@ -86,7 +86,16 @@ describe('rollout records', () => {
   it('are skipped if they are damaged', () => {
     const name = { prefix: '/config/web/', group: 'web' };
     const change = { track: 'id', revision: 1, stamps: {}, releases: {} };
-    const valid = { ...name, id: 'a', instance: 'b', reason: 'c', state: 'current', stamps: {}, change };
+    const valid = {
+      ...name,
+      id: 'a',
+      instance: 'b',
+      reason: 'c',
+      state: 'current',
+      availability: 'serving',
+      stamps: {},
+      change,
+    };
     const field = fc.constantFrom('instance', 'change', 'state', 'stamps', 'reason', 'halt', 'previous');
     fc.assert(
       fc.property(section, field, fc.jsonValue(), (section, field, value) => {

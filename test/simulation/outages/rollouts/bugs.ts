@@ -151,7 +151,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'trusts-records',
-    patches: [{ file: AVAILABILITY_MODULE, find: '!needsCall(peer) ||', replace: 'true ||' }],
+    patches: [{ file: AVAILABILITY_MODULE, find: 'candidates.filter(isConfirmed)', replace: 'candidates' }],
     faults: ['publish', 'loseHost'],
     checker: 'availability',
   },

@@ -1,35 +1,20 @@
-/** Tests rollouts with 0.3.0 permissions and binaries, and on etcd. */
-import { execFile } from 'node:child_process';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { listGrants, Preset } from '../../../model/access/presets.ts';
+/** Tests rollouts with the presets' permissions, and with fewer. */
+import { describe, expect, it } from 'vitest';
+import { listGrants, type Preset } from '../../../model/access/presets.ts';
 import { requirePeers } from '../../support/peers.ts';
-import { RELEASED_COMMITS } from '../../support/released-versions.ts';
 import { SOAK_ONLY } from '../../support/tier.ts';
-import { buildVersion, hasCommit, type VersionBuild } from '../cluster/releases.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
 
-const VERSION_0_3 = RELEASED_COMMITS['0.3.0'];
 const SHARED_PREFIX = '/config/shared/';
 const PAY_PREFIX = '/config/pay/';
 
-describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, () => {
-  let old: VersionBuild;
-  let listOldGrants: typeof listGrants;
-
-  beforeAll(async () => {
-    old = buildVersion(VERSION_0_3);
-    listOldGrants = (await import(pathToFileURL(join(old.folder, 'dist/model/access/presets.js')).href)).listGrants;
-  });
-  afterAll(() => old?.remove());
-
+describe('with authentication', CONCURRENT_TEST_OPTIONS, () => {
   /** Creates the users and enables authentication. Grants whose prefix starts with `omit` are skipped. */
   async function addUsers(fleet: Fleet, users: Record<string, [Preset, string[], omit?: string]>): Promise<void> {
     for (const [name, [preset, prefix, omit]] of Object.entries(users)) {
       for (const line of [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`])
         await fleet.ctlOk(line);
-      for (const grant of listOldGrants(preset, { prefix })) {
+      for (const grant of listGrants(preset, { prefix })) {
         if (omit === undefined || !grant.prefix.startsWith(omit))
           await fleet.ctlOk(`role grant-permission --prefix ${name} ${grant.access} ${grant.prefix}`);
       }
@@ -38,7 +23,7 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
     fleet.user = 'publisher';
   }
 
-  it.for(['Roster', 'etcd'])('its presets can roll out, halt and resume on %s', async (store, context) => {
+  it.for(['Roster', 'etcd'])('the presets can roll out, halt and resume on %s', async (store, context) => {
     requirePeers(context, 'curl');
     const fleet = await (store === 'etcd' ? Fleet.startOnEtcd(context) : Fleet.start(context));
     await addUsers(fleet, {
@@ -126,29 +111,5 @@ describe.skipIf(!hasCommit(VERSION_0_3))('with 0.3.0', CONCURRENT_TEST_OPTIONS, 
     fleet.setFault('50', 'crashing');
     await fleet.publishOk('50');
     for (const { process: actor } of fleet.instances.slice(0, 2)) expect(await actor.exited).toBe(3);
-  });
-
-  it('the older rosterctl ignores rollout records, and older instances restart immediately', async (context) => {
-    const fleet = await Fleet.start(context);
-    const runOld = (line: string): Promise<string> =>
-      new Promise((resolve) => {
-        const args = [join(old.folder, 'dist/ctl/main.js'), '--endpoints', fleet.endpoint, ...line.split(' ')];
-        execFile(process.execPath, args, (_error, stdout, stderr) => resolve(stdout + stderr));
-      });
-    await fleet.publishOk('10');
-    await fleet.add('roster exec', 2);
-    await fleet.add('roster exec', 1, { main: old.main });
-    await fleet.waitUntilSettled(2);
-    await fleet.waitForReports();
-    expect((await fleet.publish('20', '--wait')).stdout).toContain('Not coordinated: 1 instance');
-    expect(await runOld(`config status ${PREFIX}`)).toBe('Release 2: running on 3 of 3 instances.\n');
-
-    await fleet.instances.pop()!.process.kill('SIGTERM');
-    fleet.setFault('30', 'crashing');
-    expect((await fleet.publish('30', '--wait')).stderr).toContain('halted');
-    await fleet.waitUntilServing('20');
-    const [status, doctor] = await Promise.all(['config status', 'doctor'].map(runOld));
-    expect(status).toContain('Release 3: running on 0 of 2 instances.');
-    expect(`${status}${doctor}`).not.toMatch(/damaged|corrupt|unreadable|invalid|rollouts/i);
   });
 });
