@@ -7,7 +7,6 @@ import {
   countRequired,
   decideRollCall,
   hasDrainedPeerBehind,
-  isIdle,
   toAvailability,
 } from '../../model/rollouts/availability.ts';
 import { matchesStamps, type RolloutChange } from '../../model/rollouts/change.ts';
@@ -107,7 +106,7 @@ export class Coordinator {
 
   async #recordBaseline(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
-    const baseline = decideBaseline(state, group, this.#instance.policy);
+    const baseline = decideBaseline(state, group);
     const isWritten =
       baseline === undefined || (await this.#store.putBaseline(baseline.change.track, baseline, group, options));
     if (isWritten && state.hasPassed) this.#instance.dispatch({ kind: 'pass-recorded' });
@@ -135,7 +134,7 @@ export class Coordinator {
   async #runNextAction(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
-    const move = decideAction(state, group, this.#instance.policy, performance.now());
+    const move = decideAction(state, group, performance.now());
     if (isNewlyConfirmed(state, group)) this.#instance.dispatch({ kind: 'confirmed' });
     if (change !== undefined && state.wanted !== this.#outdatedValues) {
       if (move.kind === 'queue') return this.#queueForTurn(change, group, options);
@@ -152,7 +151,7 @@ export class Coordinator {
   ): Promise<WakeCondition | undefined> {
     const [state, { policy }, { keys }] = [this.#instance.getState(), this.#instance, this.#store];
     const isHealthCurrent = state.health.kind !== 'healthy' || this.#instance.confirmHealth();
-    const queue = isIdle(state, policy) || state.health.kind === 'unhealthy' ? 'priorityQueue' : 'queue';
+    const queue = state.isDrained || state.health.kind === 'unhealthy' ? 'priorityQueue' : 'queue';
     const lease = await this.#lease.acquire(options);
     if (group.ticket?.lease !== lease.id || !this.#store.isInQueue(group.ticket, queue)) {
       await this.#store.enqueue(createTurn(this.#instance, change), queue, lease.id, options);
@@ -204,8 +203,7 @@ export class Coordinator {
     const nowMs = performance.now();
     const isUnchanged =
       state.wanted.id === wanted.id && state.isDrained === isDrained && state.health.kind === health.kind;
-    const isValid =
-      isUnchanged && nowMs < untilMs && decideAction(state, group, this.#instance.policy, nowMs).kind === kind;
+    const isValid = isUnchanged && nowMs < untilMs && decideAction(state, group, nowMs).kind === kind;
     if (!isValid || lease?.lost.aborted) return;
     if (lease !== undefined) this.#turn = turn;
     const isHalted = findHalt(group, state.wanted.change) !== undefined;

@@ -8,7 +8,7 @@ import { InvalidRecord } from '../invalid-record.ts';
 import { parseOverride } from '../services/override.ts';
 import { isSameChange, matchesStamps, type RolloutChange } from './change.ts';
 import { hasTurn, type InstanceRolloutState, isStable, type ValueSet } from './instance.ts';
-import { guardsAvailability, type RolloutPolicy } from './policy.ts';
+import type { RolloutPolicy } from './policy.ts';
 import { type Availability, type RolloutMember, type Shortage, UNAVAILABLE_LISTED_MAX } from './records.ts';
 
 /** How long an answer is valid, and how long a member may take to give it before it is reported as unresponsive. */
@@ -22,10 +22,6 @@ export function toAvailability(state: InstanceRolloutState<ValueSet>): Availabil
   if (!isStable(state)) return 'starting';
   return state.isDrained ? 'drained' : 'serving';
 }
-
-/** Whether the instance can restart at no cost, and proves nothing by doing so. */
-export const isIdle = ({ isDrained }: InstanceRolloutState<ValueSet>, policy: RolloutPolicy): boolean =>
-  isDrained && guardsAvailability(policy);
 
 export const isWaived = (state: InstanceRolloutState<ValueSet>, waivers: readonly RolloutChange[]): boolean =>
   waivers.some((change) => isSameChange(change, state.wanted.change));

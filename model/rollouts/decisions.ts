@@ -3,11 +3,11 @@
  * records.
  */
 import { formatCanaryKey } from '../releases/key-layout.ts';
-import { isIdle, isWaived } from './availability.ts';
+import { isWaived } from './availability.ts';
 import { isCanaryTrack, isSameChange, isStoppedBy, matchesStamps, type RolloutChange } from './change.ts';
 import type { Pause } from './controls.ts';
 import { hasTurn, type InstanceRolloutState, isStable, type RolloutFailure, type ValueSet } from './instance.ts';
-import { countAllowedTurns, guardsAvailability, type RolloutPolicy, SUSTAINED_MS, YIELD_MS } from './policy.ts';
+import { countAllowedTurns, type RolloutPolicy, SUSTAINED_MS, YIELD_MS } from './policy.ts';
 import type { Baseline, Halt, MemberState } from './records.ts';
 
 export interface StoredHalt extends Halt {
@@ -106,12 +106,7 @@ const findOwnFailure = (
 ): RolloutFailure<ValueSet> | undefined =>
   findHalt(group, wanted.change) && failure?.halt !== 'pending' ? undefined : failure;
 
-export function decideAction(
-  state: InstanceRolloutState<ValueSet>,
-  group: Group,
-  policy: RolloutPolicy,
-  nowMs: number,
-): RolloutAction {
+export function decideAction(state: InstanceRolloutState<ValueSet>, group: Group, nowMs: number): RolloutAction {
   const { wanted, target, health, wantedSinceMs } = state;
   if (wanted.id === target.id || wanted.change === undefined) return STAY;
   if (findHalt(group, wanted.change) && state.fallback === undefined) return STAY;
@@ -127,22 +122,17 @@ export function decideAction(
   }
   // Until the previous values are stable, a second failure of the change would prove nothing.
   if (failure !== undefined && health.kind === 'healthy' && !health.isStable) return STAY;
-  return health.kind === 'healthy' ? { kind: 'queue' } : decideCure(state, group, policy, nowMs);
+  return health.kind === 'healthy' ? { kind: 'queue' } : decideCure(state, group, nowMs);
 }
 
 /** Decides whether an instance that is behind and not healthy restarts without a turn. */
-function decideCure(
-  state: InstanceRolloutState<ValueSet>,
-  group: Group,
-  policy: RolloutPolicy,
-  nowMs: number,
-): RolloutAction {
+function decideCure(state: InstanceRolloutState<ValueSet>, group: Group, nowMs: number): RolloutAction {
   const { phase, health, trouble } = state;
   const failure = findOwnFailure(state, group);
   // These values have failed to cure the instance. It retries once, after the previous values have had their chance.
   const mayRetry = state.startedMs !== undefined && (phase.kind !== 'curing' || isChangeTested(state, group));
   if (failure !== undefined && (!failure.isInconclusive || !mayRetry)) return STAY;
-  if (trouble !== undefined && guardsAvailability(policy)) {
+  if (trouble !== undefined) {
     if (nowMs < trouble.sinceMs + SUSTAINED_MS) return { kind: 'stay', untilMs: trouble.sinceMs + SUSTAINED_MS };
     // The failure of a shared dependency must not release an untested change to the instances that were waiting.
     if (trouble.healthyMs > state.behindSinceMs && !isChangeTested(state, group)) return { kind: 'queue' };
@@ -152,8 +142,7 @@ function decideCure(
   if (health.kind === 'unhealthy' || phase.kind === 'curing') return { kind: 'cure' };
   // An application that is still starting is not yet unhealthy, and must not spread a change that it has just avoided.
   // Files that it found on disk can be of any age, so they get no such protection once the group runs the change.
-  const isOutdated =
-    guardsAvailability(policy) && state.target.change === undefined && isBaseline(state.wanted.change, group);
+  const isOutdated = state.target.change === undefined && isBaseline(state.wanted.change, group);
   if ((state.isFirstWanted && !isOutdated) || state.startedMs === undefined) return STAY;
   const untilMs = state.startedMs + YIELD_MS;
   return nowMs < untilMs ? { kind: 'stay', untilMs } : { kind: 'cure' };
@@ -201,16 +190,13 @@ function isChangeTested({ wanted, target }: InstanceRolloutState<ValueSet>, { ba
 }
 
 /** Returns the baseline that the instance should store, if any. */
-export function decideBaseline(
-  state: InstanceRolloutState<ValueSet>,
-  group: Group,
-  policy: RolloutPolicy,
-): Baseline | undefined {
+export function decideBaseline(state: InstanceRolloutState<ValueSet>, group: Group): Baseline | undefined {
   const { phase, target, wanted, health, hasPassed } = state;
   const { change } = target;
   if (change === undefined || health.kind !== 'healthy' || findHalt(group, change)) return undefined;
   const stored = group.baselines.get(change.track);
-  if (isIdle(state, policy) && (stored !== undefined || phase.kind !== 'starting')) return undefined;
+  // A drained instance gets no requests, so its restart proves nothing.
+  if (state.isDrained && (stored !== undefined || phase.kind !== 'starting')) return undefined;
   const isStored = isSameChange(stored?.change, change);
   if (hasPassed) return isStored && stored?.isTested ? undefined : { change, isTested: true };
   // A release number can arrive after its keys, and is the only way to find the values once their history is compacted.

@@ -30,14 +30,7 @@
 import { isClearlyHigher } from '../traffic/judge.ts';
 import { isCanaryTrack, type RolloutChange } from './change.ts';
 import type { Blame } from './findings.ts';
-import {
-  CURE_RETRY_MS,
-  guardsAvailability,
-  PROBATION_MS,
-  QUICK_HEALTHY_MS,
-  RETRY_DELAY_MS,
-  type RolloutPolicy,
-} from './policy.ts';
+import { CURE_RETRY_MS, PROBATION_MS, QUICK_HEALTHY_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
 
 /** The values that an application runs with. */
 export interface ValueSet {
@@ -262,7 +255,7 @@ export function transition<V extends ValueSet>(
     case 'exited':
       return state.startedMs === undefined
         ? state
-        : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event, policy, nowMs));
+        : (attributeExit(state, event, nowMs) ?? recoverFromExit(state, event, nowMs));
     case 'restored':
       return revertCure(state, event.values, event.reason, {});
     case 'tick':
@@ -414,14 +407,8 @@ function attributeFinding<V extends ValueSet>(
 }
 
 /** The group's previous values may no longer work for a new process, so even halted values are worth one attempt. */
-function leaveFallback<V extends ValueSet>(
-  state: InstanceRolloutState<V>,
-  policy: RolloutPolicy,
-): InstanceRolloutState<V> {
-  const phase: Phase<V> = guardsAvailability(policy)
-    ? { kind: 'curing', previous: state.target }
-    : { kind: 'starting', isFallback: false };
-  return moveToTarget(state, state.wanted, phase);
+function leaveFallback<V extends ValueSet>(state: InstanceRolloutState<V>): InstanceRolloutState<V> {
+  return moveToTarget(state, state.wanted, { kind: 'curing', previous: state.target });
 }
 
 function revertCure<V extends ValueSet>(
@@ -486,7 +473,6 @@ function attributeExit<V extends ValueSet>(
 function recoverFromExit<V extends ValueSet>(
   state: InstanceRolloutState<V>,
   { isClean, isHalted, isInconclusive }: ApplicationExit,
-  policy: RolloutPolicy,
   nowMs: number,
 ): InstanceRolloutState<V> {
   const { phase, target, wanted, failure } = state;
@@ -498,7 +484,7 @@ function recoverFromExit<V extends ValueSet>(
     if (isHalted || nowMs < retryMs) return { ...giveUp(state), failure: { ...failure, retryMs } };
     return moveToTarget(state, wanted, { kind: 'curing', previous: target, isFinal: true });
   }
-  if (phase.kind === 'starting' && phase.isFallback) return leaveFallback(state, policy);
+  if (phase.kind === 'starting' && phase.isFallback) return leaveFallback(state);
   return isHalted ? giveUp(state) : moveToTarget(state, wanted, { kind: 'curing', previous: target });
 }
 
@@ -524,8 +510,8 @@ function missDeadline<V extends ValueSet>(
   const { phase, wanted, target } = state;
   if (phase.kind === 'restarting')
     return fail(state, phase.previous, `did not become healthy in time${nameCheck(policy)}`);
-  if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id && guardsAvailability(policy))
+  if (phase.kind === 'curing' && !phase.isFinal && phase.previous.id !== target.id)
     return revertCure(state, phase.previous, `stayed unhealthy${nameCheck(policy)}`, { isInconclusive: true });
-  if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id) return leaveFallback(state, policy);
+  if (phase.kind === 'starting' && phase.isFallback && wanted.id !== target.id) return leaveFallback(state);
   return giveUp(state);
 }

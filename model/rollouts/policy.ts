@@ -53,9 +53,6 @@ export function parseParallelism(value: string | number): Parallelism | undefine
   return { amount, unit: percent ? 'percent' : 'instances' };
 }
 
-/** With a minimum of 0, an instance ignores drains, and restarts for a change as soon as it is unhealthy, as in 0.4.0. */
-export const guardsAvailability = ({ minAvailable }: RolloutPolicy): boolean => minAvailable !== 0;
-
 export const isUnlimited = ({ amount, unit }: Parallelism): boolean => unit === 'percent' && amount === 100;
 
 export function countAllowedTurns({ amount, unit }: Parallelism, groupSize: number): number {

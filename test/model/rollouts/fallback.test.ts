@@ -61,12 +61,9 @@ it('leaves the canary even if the halted values have failed on this instance', (
     CRASH,
     { kind: 'fallback', values: good },
   ];
-  expect(decideAction(runCanary(...failure), halted, DEFAULT_POLICY, 0).kind).toBe('stay');
+  expect(decideAction(runCanary(...failure), halted, 0).kind).toBe('stay');
   const state = runCanary(...failure, { kind: 'halt-recorded' });
-  expect([needsFallback(state, halted), decideAction(state, halted, DEFAULT_POLICY, 0).kind]).toEqual([
-    true,
-    'continue',
-  ]);
+  expect([needsFallback(state, halted), decideAction(state, halted, 0).kind]).toEqual([true, 'continue']);
 });
 
 it('returns to the canary and stays there if the fallback fails', () => {
@@ -77,5 +74,5 @@ it('returns to the canary and stays there if the fallback fails', () => {
   ];
   expect(runCanary(...events).target).toBe(good);
   const state = runCanary(...events, { kind: 'started' }, CRASH, { kind: 'halt-recorded' }, ...STARTS);
-  expect([state.target, decideAction(state, halted, DEFAULT_POLICY, 0).kind]).toEqual([canary, 'stay']);
+  expect([state.target, decideAction(state, halted, 0).kind]).toEqual([canary, 'stay']);
 });

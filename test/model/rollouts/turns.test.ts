@@ -90,13 +90,13 @@ it.each([
   ] as const;
   const state = run(a1, ...(order === 'before' ? [failure, 1, offer] : [offer, 1, failure]));
   const group = { ...GROUP, baselines: new Map([[b2.change!.track, { change: b2.change!, isTested }]]) };
-  expect(decideAction(state, group, POLICY, POLICY.minHealthyMs + 1 + unhealthyMs).kind).toBe(expected);
+  expect(decideAction(state, group, POLICY.minHealthyMs + 1 + unhealthyMs).kind).toBe(expected);
 });
 
 it('still takes a turn if another change replaces the pending one during an outage', () => {
   const offers = [b2, createValues('c', 3)].map((values) => ({ kind: 'offer', values }) as const);
   const state = run(a1, offers[0]!, 1, { kind: 'health', isHealthy: false }, 1, offers[1]!);
-  expect(decideAction(state, GROUP, POLICY, 60_000).kind).toBe('queue');
+  expect(decideAction(state, GROUP, 60_000).kind).toBe('queue');
 });
 
 it('returns to the previous values if an untested change cures nothing, and ends on the new ones if neither do', () => {
@@ -106,7 +106,7 @@ it('returns to the previous values if an untested change cures nothing, and ends
   const reverted = [...first, deadline, { kind: 'started' }] as const;
   const decide = (...steps: Step[]) => {
     const state = run(a1, ...steps);
-    return [state.target.id, decideAction(state, GROUP, POLICY, 10 * deadline).kind];
+    return [state.target.id, decideAction(state, GROUP, 10 * deadline).kind];
   };
   expect(decide(...first, { kind: 'confirmed' }, deadline)).toEqual(['b', 'stay']);
   expect(decide(...reverted)).toEqual(['a', 'stay']);
@@ -135,8 +135,7 @@ it('alternates between the previous and the new values while the application exi
   expect(findTarget(...retried, 29_999, exit)).toBe('a');
   expect(findTarget(...retried, 30_000, exit)).toBe('b');
   // An application that has stopped exiting may have recovered.
-  const decide = (...steps: Step[]) =>
-    decideAction(run(a1, ...reverted, exit, ...steps), GROUP, POLICY, 3_600_000).kind;
+  const decide = (...steps: Step[]) => decideAction(run(a1, ...reverted, exit, ...steps), GROUP, 3_600_000).kind;
   expect(decide(60_000)).toBe('stay');
   expect(decide(29_999, { kind: 'health', isHealthy: false })).toBe('stay');
   expect(decide(30_000, { kind: 'health', isHealthy: false })).toBe('cure');
@@ -162,8 +161,8 @@ describe('an instance that starts behind its group', () => {
       boot(b2, a1, Array.from({ length: count }, () => [started, failure]).flat(), policy);
     expect([1, 2, 3].map((count) => failTimes(count).target.id)).toEqual(['b', 'a', 'a']);
     expect(failTimes(3).failure?.halt).toBe('none');
-    expect(decideAction(failTimes(3), { ...GROUP, halts: [halt] }, POLICY, 3_600_000).kind).toBe('stay');
-    expect(failTimes(2, { ...POLICY, minAvailable: 0 }).target.id).toBe('b');
+    expect(decideAction(failTimes(3), { ...GROUP, halts: [halt] }, 3_600_000).kind).toBe('stay');
+    expect(failTimes(2, { ...POLICY, minAvailable: 0 }).target.id).toBe('a');
   });
 
   const onDisk = { id: 'disk', change: undefined };
@@ -173,25 +172,8 @@ describe('an instance that starts behind its group', () => {
     ['files on disk, and the change is untested', onDisk, a1, 200_000, 'stay'],
     ["the group's previous values", a1, b2, 200_000, 'stay'],
   ])('decides how to restart if it is not healthy with %s', (_name, target, baseline, nowMs, expected) => {
-    expect(decideAction(boot(b2, target, [started]), withBaseline(baseline), POLICY, nowMs).kind).toBe(expected);
+    expect(decideAction(boot(b2, target, [started]), withBaseline(baseline), nowMs).kind).toBe(expected);
   });
-
-  it('keeps outdated files until its deadline with a minimum of 0', () => {
-    const policy = { ...POLICY, minAvailable: 0 };
-    const decide = (waitMs: number) =>
-      decideAction(boot(b2, onDisk, [started, waitMs], policy), withBaseline(b2), policy, waitMs).kind;
-    expect(decide(policy.healthyDeadlineMs - 1)).toBe('stay');
-    expect(boot(b2, onDisk, [started, policy.healthyDeadlineMs], policy).target.id).toBe('b');
-  });
-});
-
-it('restarts an unhealthy instance at once and for good with a minimum of 0', () => {
-  const policy = { ...POLICY, minAvailable: 0 };
-  const failing = run(a1, { kind: 'offer', values: b2 }, 1, { kind: 'health', isHealthy: false });
-  expect(decideAction(failing, GROUP, policy, POLICY.minHealthyMs + 1).kind).toBe('cure');
-  const events = [{ kind: 'cure', isHalted: false }, { kind: 'started' }] as const;
-  const curing = events.reduce((state, event) => transition(state, event, policy, 0), failing);
-  expect(transition(curing, { kind: 'tick' }, policy, POLICY.healthyDeadlineMs).target.id).toBe('b');
 });
 
 it('names the check that has failed', () => {
@@ -200,10 +182,9 @@ it('names the check that has failed', () => {
   );
 });
 
-it('lets a drained instance confirm a change only with a minimum of 0', () => {
+it('does not let a drained instance confirm a change', () => {
   const state = run(a1, { kind: 'drain', isDrained: true }, ...completeTurn(b2));
-  expect(decideBaseline(state, withBaseline(a1), POLICY)).toBeUndefined();
-  expect(decideBaseline(state, withBaseline(a1), { ...POLICY, minAvailable: 0 })).toMatchObject({ isTested: true });
+  expect(decideBaseline(state, withBaseline(a1))).toBeUndefined();
 });
 
 it.each([

@@ -193,7 +193,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'drained-proves-change',
-    patches: [{ file: DECISIONS_MODULE, find: 'isIdle(state, policy) &&', replace: 'false &&' }],
+    patches: [{ file: DECISIONS_MODULE, find: 'state.isDrained &&', replace: 'false &&' }],
     faults: ['publish', 'drain'],
     checker: 'first',
   },

@@ -86,7 +86,7 @@ export class CapacityChecker {
 
     const rival = others.find((other) => this.#getHistory(other).turnValue === value);
     checkLater(
-      rival === undefined || this.#provenValues.has(value) || this.#policy.minAvailable === 0,
+      rival === undefined || this.#provenValues.has(value),
       'first',
       () => `${name} and ${rival!.name} restart with ${value}, which has served no request`,
     );

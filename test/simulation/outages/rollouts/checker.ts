@@ -79,7 +79,7 @@ export class Checker implements Observer {
     // An ordinary turn can begin before the failure is noticed.
     const isBlip = blipMs > instance.healthLagMs + 600 && blipMs < SUSTAINED_MS - 2_000;
     checkLater(
-      !isBlip || this.#turns.has(instance) || this.#policy.minAvailable === 0,
+      !isBlip || this.#turns.has(instance),
       'blip',
       () => `${instance.name} restarts after failing for only ${blipMs} ms`,
     );
