@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Client } from '../../client/index.ts';
 import { run } from '../../ctl/cli/run.ts';
-import { type ApplicationReport, PROGRAMS_PREFIX } from '../../model/releases/report.ts';
+import { parseSubscriberReport, SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
 import { Histogram } from '../support/histogram.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import { type ClusterUnderTest, type ServerName, startServers } from '../support/servers.ts';
@@ -113,9 +113,9 @@ class Fleet {
   /** Waits until `count` applications report that they are running the release. */
   async waitForReports(release: number, count: number): Promise<void> {
     for (;;) {
-      const { kvs } = await this.#client.getPrefix(PROGRAMS_PREFIX);
-      const records = kvs.map(({ value }) => JSON.parse(Buffer.from(value).toString()) as ApplicationReport);
-      if (records.filter((record) => record.runs[PREFIX] === release).length >= count) return;
+      const { kvs } = await this.#client.getPrefix(SUBSCRIBERS_PREFIX + PREFIX);
+      const records = kvs.map(({ value }) => parseSubscriberReport(Buffer.from(value).toString()));
+      if (records.filter((record) => record?.runs === release).length >= count) return;
       await sleep(POLL_MS * 4);
     }
   }

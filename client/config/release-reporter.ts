@@ -2,21 +2,13 @@
  * Reports which releases an application is running; see model/releases/report.ts. Writes only when the report changes.
  */
 import { hostname } from 'node:os';
-import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Rejection } from '../../model/release-report.ts';
 import type { Outcome } from '../../model/releases/assignment.ts';
 import type { CanaryCandidate } from '../../model/releases/canary.ts';
-import {
-  type ApplicationReport,
-  formatSubscriberKey,
-  PROGRAMS_PREFIX,
-  type SubscriberReport,
-} from '../../model/releases/report.ts';
-import { isDenial } from '../kv/denial.ts';
+import { formatSubscriberKey, type SubscriberReport } from '../../model/releases/report.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
-import { KeptKey } from '../presence/kept-key.ts';
-import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
+import { SubscriberKey } from './subscriber-key.ts';
 
 /** Instances that receive a release at the same time spread their reports over this window. */
 const JITTER_MS = 2_000;
@@ -36,8 +28,6 @@ export class ReleaseReporter {
   readonly #subscriberKeys = new Map<string, SubscriberKey>();
   readonly #stop = new AbortController();
   #refCount = 0;
-  #sharedReportKey: KeptKey | undefined;
-  #isSharedDenied = false;
   #hasWarned = false;
   #isWriteScheduled = false;
 
@@ -57,87 +47,62 @@ export class ReleaseReporter {
   }
 
   update(prefix: string, { runs, rejection }: Outcome, service: string | undefined): void {
+    const previous = this.#serialize(prefix);
     this.#services.set(prefix, service ?? this.#services.get(prefix));
-    const previous = this.#serialize();
     if (runs !== undefined) this.#runningReleases.set(prefix, runs);
     if (rejection === undefined) this.#rejections.delete(prefix);
     else this.#rejections.set(prefix, rejection);
-    if (this.#serialize() !== previous || this.#sharedReportKey === undefined) void this.#write();
+    if (!this.#subscriberKeys.has(prefix)) this.#write(prefix);
+    else if (this.#serialize(prefix) !== previous) void this.#scheduleWrites();
   }
 
   async close(): Promise<void> {
     if (--this.#refCount > 0) return;
     reporters.get(this.#client)?.delete(this.#instance.name);
     this.#stop.abort();
-    await Promise.all([
-      this.#sharedReportKey?.close(),
-      ...Array.from(this.#subscriberKeys.values(), (key) => key.close()),
-    ]);
+    await Promise.all(Array.from(this.#subscriberKeys.values(), (key) => key.close()));
   }
 
-  #serialize(): string {
-    const { labels } = this.#instance;
-    const record: ApplicationReport = {
-      runs: Object.fromEntries(this.#runningReleases),
-      refuses: Object.fromEntries(this.#rejections),
-      labels,
-    };
-    return JSON.stringify(record);
+  #serialize(prefix: string): string {
+    return JSON.stringify([this.#runningReleases.get(prefix), this.#rejections.get(prefix)]);
   }
 
-  async #write(): Promise<void> {
+  async #scheduleWrites(): Promise<void> {
+    if (this.#isWriteScheduled) return;
+    this.#isWriteScheduled = true;
+    await sleep(Math.random() * JITTER_MS, this.#stop.signal);
+    this.#isWriteScheduled = false;
+    for (const prefix of this.#subscriberKeys.keys()) this.#write(prefix);
+  }
+
+  /** A prefix without releases gets a report too, so that its first release is known to await this instance. */
+  #write(prefix: string): void {
     const { signal } = this.#stop;
-    if (this.#sharedReportKey === undefined) {
-      const key = PROGRAMS_PREFIX + this.#instance.name;
-      this.#sharedReportKey = new KeptKey(this.#client, key, this.#serialize(), {
-        ttlSeconds: REPORT_TTL_SECONDS,
-        signal,
-      });
-      // Later errors are store problems, which are reported elsewhere.
-      this.#sharedReportKey.on('problem', () => {});
-      this.#writeScopedReports();
-      await this.#sharedReportKey.start().catch((error: Error) => this.#handleSharedError(error));
-    } else if (!this.#isWriteScheduled) {
-      this.#isWriteScheduled = true;
-      await sleep(Math.random() * JITTER_MS, signal);
-      this.#isWriteScheduled = false;
-      if (signal.aborted) return;
-      this.#writeScopedReports();
-      await this.#sharedReportKey.update(this.#serialize()).catch((error: Error) => this.#handleSharedError(error));
-    }
-  }
-
-  /** A prefix without releases needs no report. */
-  #writeScopedReports(): void {
+    if (signal.aborted) return;
     const { name, labels, restartsAtOnce, instances } = this.#instance;
-    const fields = { labels, node: hostname(), restartsAtOnce: restartsAtOnce || undefined, instances };
-    for (const [prefix, service] of this.#services) {
-      const [runs, rejection] = [this.#runningReleases.get(prefix) ?? 0, this.#rejections.get(prefix)];
-      if (runs === 0 && !rejection?.release && !this.#subscriberKeys.has(prefix)) continue;
-      const options = { signal: this.#stop.signal, onDenied: () => this.#warnDenied() };
-      const key =
-        this.#subscriberKeys.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
-      this.#subscriberKeys.set(prefix, key);
-      key.update({ runs, rejection, service, ...fields });
-    }
+    const options = { signal, onDenied: () => this.#warnIfDenied(prefix) };
+    const key =
+      this.#subscriberKeys.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
+    this.#subscriberKeys.set(prefix, key);
+    key.update({
+      runs: this.#runningReleases.get(prefix) ?? 0,
+      rejection: this.#rejections.get(prefix),
+      service: this.#services.get(prefix),
+      labels,
+      node: hostname(),
+      restartsAtOnce: restartsAtOnce || undefined,
+      instances,
+    });
+    this.#warnIfDenied(prefix);
   }
 
-  #handleSharedError(error: Error): void {
-    if (isDenial(error)) {
-      this.#isSharedDenied = true;
-      this.#warnDenied();
-    } else if (!(error instanceof RosterError && error.status === GrpcStatus.CANCELLED)) warn(error.message);
-  }
-
-  /** Warns only if both kinds of report are denied, since either one is sufficient. */
-  #warnDenied(): void {
-    const denied = [...this.#subscriberKeys.values()].find(({ isDenied }) => isDenied);
-    if (denied === undefined || !this.#isSharedDenied || this.#hasWarned) return;
+  /** An application that uses no releases needs no permission to report. */
+  #warnIfDenied(prefix: string): void {
+    const key = this.#subscriberKeys.get(prefix);
+    const hasRelease = Boolean(this.#runningReleases.get(prefix) || this.#rejections.get(prefix)?.release);
+    if (!key?.isDenied || !hasRelease || this.#hasWarned) return;
     this.#hasWarned = true;
-    warn(`permission denied: the user needs readwrite permission on ${denied.key}`);
+    const reason = `permission denied: the user needs readwrite permission on ${key.key}`;
+    process.emitWarning(`cannot report this instance's current release: ${reason}`, 'RosterWarning');
   }
-}
-
-function warn(reason: string): void {
-  process.emitWarning(`cannot report this instance's current release: ${reason}`, 'RosterWarning');
 }

@@ -9,9 +9,9 @@ import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
 import { ManagedKeys } from '../presence/kept-keys.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
 
-export const REPORT_TTL_SECONDS = 30;
+const REPORT_TTL_SECONDS = 30;
 const RETRY_MIN_MS = 1_000;
-/** Users with version 0.2.0 permissions are always denied, so retry only rarely. */
+/** A user who may only read is always denied, so retry only rarely. */
 const DENIED_REPORT_RETRY_MS = 10 * DENIED_RETRY_MS;
 const RETRY_MAX_MS = 10_000;
 const PROCESS_ID = randomUUID();

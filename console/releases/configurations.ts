@@ -3,7 +3,6 @@ import { computed, signal } from '@preact/signals';
 import { formatCanaryKey, formatConfigurationKey, listPrefixes } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import type { ReleaseStatus } from '../../model/releases/reader.ts';
-import { PROGRAMS_PREFIX } from '../../model/releases/report.ts';
 import { parseState, type ReleasedState, type ReleaseState } from '../../model/releases/state.ts';
 import {
   groupReports,
@@ -26,8 +25,6 @@ import { mirror as templatesMirror, watchTemplates } from '../store/templates.ts
 const PAGE_SIZE = 1000;
 
 export const configurationsMirror = new PairMirror(PAGE_SIZE);
-/** Reports from 0.2.0 applications. The subscriber and template mirrors are shared with other screens. */
-export const reportsMirror = new PairMirror(PAGE_SIZE);
 
 export const watchConfigurations = withRefCount(() =>
   configurationsMirror.watchPrefixes(listReadablePrefixes(CONFIGURATIONS_PREFIX)),
@@ -35,11 +32,9 @@ export const watchConfigurations = withRefCount(() =>
 
 /** Omits reports that the user may not read. */
 export const watchReports = withRefCount(() => {
-  const stopReports = reportsMirror.watchPrefixes(listReadablePrefixes(PROGRAMS_PREFIX));
   const stopRollouts = watchRollouts();
   const stopRenderers = listReadablePrefixes(PUBLISHED_PREFIX).length > 0 ? watchTemplates() : undefined;
   return () => {
-    stopReports();
     stopRollouts();
     stopRenderers?.();
   };
@@ -78,7 +73,7 @@ const reportCache = new WeakMap<Pair, InstanceReport | undefined>();
 
 const reportsByPrefix = computed(() =>
   groupReports(
-    [subscribers, reportsMirror, templatesMirror]
+    [subscribers, templatesMirror]
       .flatMap(({ pairs }) => [...pairs.value.values()])
       .flatMap((pair) => {
         if (!reportCache.has(pair)) reportCache.set(pair, parseReport(pair));

@@ -6,5 +6,3 @@ export const RELEASES_PREFIX = '/_roster/releases/';
 export const PAUSE_NAME = 'pause';
 /** Followed by the configuration's prefix and the encoded instance name. A renderer adds `@` and its identity. */
 export const SUBSCRIBERS_PREFIX = '/_roster/subscribers/';
-/** Followed by the instance name. The value is an `ApplicationReport` (report.ts) as JSON. */
-export const PROGRAMS_PREFIX = '/_roster/programs/';

@@ -1,5 +1,6 @@
 /** Reads configurations, releases and subscribers for rosterctl and the console, and recovers from damaged records. */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
+import { PUBLISHED_PREFIX } from '../renderer-report.ts';
 import { listEntries, readIfPermitted, type Store, type StoreEntry } from '../store.ts';
 import { ReleaseError } from './errors.ts';
 import {
@@ -13,14 +14,7 @@ import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
 import { type ConfigurationRecord, parseRelease, type Release, type ReleaseRecord } from './release.ts';
 import { SUBSCRIBERS_PREFIX } from './report.ts';
 import { getCanaryRelease, getNextRelease, parseState, type ReleaseState } from './state.ts';
-import {
-  groupReports,
-  type InstanceReport,
-  listSubscribers,
-  parseReport,
-  SHARED_REPORT_PREFIXES,
-  type Subscriber,
-} from './subscribers.ts';
+import { groupReports, type InstanceReport, listSubscribers, parseReport, type Subscriber } from './subscribers.ts';
 
 /** Bounds the memory for one configuration's keys and values. A release has a lower limit. */
 const READ_BYTES_MAX = 64 * 1024 * 1024;
@@ -186,12 +180,10 @@ export class ReleaseReader {
    */
   async readReports(prefix: ByteText): Promise<(state: ReleaseState) => Subscriber[]> {
     const store = this.#store;
-    const shared = await Promise.all(
-      SHARED_REPORT_PREFIXES.map((reportPrefix) => readIfPermitted(store, this.#listReports(reportPrefix))),
-    );
+    const templates = await readIfPermitted(store, this.#listReports(PUBLISHED_PREFIX));
     const scoped = this.#listReports(SUBSCRIBERS_PREFIX + prefix);
-    const own = await (shared.some((reports) => reports !== undefined) ? readIfPermitted(store, scoped) : scoped);
-    const groups = groupReports([own, ...shared].flatMap((reports) => reports ?? []));
+    const own = await (templates === undefined ? scoped : readIfPermitted(store, scoped));
+    const groups = groupReports([...(own ?? []), ...(templates ?? [])]);
     return (state) => listSubscribers(state, groups.get(decodeUtf8(state.prefix) ?? '') ?? []);
   }
 

@@ -1,18 +1,12 @@
 /**
  * Reports that instances publish about releases. Each instance writes one {@link SubscriberReport} per configuration,
- * so that permissions can be scoped to a team. For version 0.2.0 publishers, applications and templates also report all
- * configurations in a single key.
+ * so that permissions can be scoped to a team. A renderer's templates also list their releases in their own reports.
  */
 import { isOptionalString, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
-import { isRejection, type Rejection, type ReleaseReport } from '../release-report.ts';
-import { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX } from './prefixes.ts';
+import { isRejection, type Rejection } from '../release-report.ts';
+import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
 
-export { PROGRAMS_PREFIX, SUBSCRIBERS_PREFIX };
-
-export interface ApplicationReport extends ReleaseReport {
-  /** Labels for selecting canaries, such as a zone. */
-  readonly labels: Readonly<Record<string, string>>;
-}
+export { SUBSCRIBERS_PREFIX };
 
 export interface SubscriberReport {
   readonly runs: number;

@@ -4,17 +4,14 @@
  */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { append } from '../grouping.ts';
-import { isRecordOf, isString, parseObjectOrEmpty } from '../json.ts';
+import { parseObjectOrEmpty } from '../json.ts';
 import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
-import { decodeName, PUBLISHED_PREFIX, parsePublisherNode } from '../renderer-report.ts';
+import { decodeName, parsePublisherNode } from '../renderer-report.ts';
 import type { StoreEntry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type CanaryCandidate, isCanary } from './canary.ts';
-import { hasUnverifiedReload, PROGRAMS_PREFIX, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
+import { hasUnverifiedReload, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
-
-/** Reports under these prefixes cover all configurations. */
-export const SHARED_REPORT_PREFIXES = [PROGRAMS_PREFIX, PUBLISHED_PREFIX] as const;
 
 /** The process behind one report. */
 interface Reporter {
@@ -49,11 +46,11 @@ export interface Subscriber extends CanaryCandidate {
   readonly isUnconfirmed?: boolean;
 }
 
-/** Parses an entry under {@link SUBSCRIBERS_PREFIX} or a shared prefix. Returns undefined for an invalid record. */
+/** Parses an entry under {@link SUBSCRIBERS_PREFIX}, or a template's report. Returns undefined for an invalid record. */
 export function parseReport({ key, value, modRevision, leaseId = 0n }: StoreEntry): InstanceReport | undefined {
   const path = decodeUtf8(key) ?? key;
   const text = decodeUtf8(value) ?? '';
-  const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScopedReport(path, text) : parseSharedReport(path, text);
+  const report = key.startsWith(SUBSCRIBERS_PREFIX) ? parseScopedReport(path, text) : parseTemplateReport(path, text);
   if (report === undefined) return undefined;
   const { process = leaseId.toString(16), node, service, restartsAtOnce, instances, ...rest } = report;
   const reporter = {
@@ -95,16 +92,14 @@ function parseScopedReport(path: string, text: string): ReportContent | undefine
   };
 }
 
-function parseSharedReport(path: string, text: string): ReportContent | undefined {
+function parseTemplateReport(path: string, text: string): ReportContent | undefined {
   const fields = parseObjectOrEmpty(text);
-  const isApplication = path.startsWith(PROGRAMS_PREFIX);
-  // A renderer omits empty fields, and has no labels.
-  const { runs, refuses, labels } = isApplication ? fields : { runs: {}, refuses: {}, ...fields, labels: {} };
+  // A renderer omits empty fields.
+  const { runs = {}, refuses = {} } = fields;
   const report = parseReleaseReport(runs, refuses);
-  if (report === undefined || !isRecordOf(labels, isString)) return undefined;
-  const name = isApplication ? path.slice(PROGRAMS_PREFIX.length) : parsePublisherNode(path);
-  const isUnconfirmed = !isApplication && hasUnverifiedReload(fields);
-  return { ...report, name, labels: labels as CanaryCandidate['labels'], ...(isUnconfirmed && { isUnconfirmed }) };
+  if (report === undefined) return undefined;
+  const isUnconfirmed = hasUnverifiedReload(fields);
+  return { ...report, name: parsePublisherNode(path), labels: {}, ...(isUnconfirmed && { isUnconfirmed }) };
 }
 
 /** Groups reports by each configuration prefix that they mention. */

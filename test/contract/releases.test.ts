@@ -12,9 +12,8 @@ const CONFIGURATION_KEY = `/_roster/config/${PREFIX}`;
 const CANARY_KEY = `${CONFIGURATION_KEY}canary`;
 const RELEASE_1 = `/_roster/releases/${PREFIX}1`;
 const RELEASE_2 = `/_roster/releases/${PREFIX}2`;
-const APPLICATION_KEY = '/_roster/programs/app-1';
+const APPLICATION_KEY = `/_roster/subscribers/${PREFIX}app-1`;
 const RENDERER_KEY = '/_roster/renderers/lb-1/a.toml';
-const SUBSCRIBER_KEY = `/_roster/subscribers/${PREFIX}app-1`;
 const SECOND_TEMPLATE = '/_roster/renderers/lb-1/b.toml';
 
 /** Objects are stored as JSON; undefined omits the key. */
@@ -25,13 +24,12 @@ const report = (runs: number, rejects?: number) => ({
   runs: { [PREFIX]: runs },
   refuses: rejects === undefined ? {} : { [PREFIX]: { release: rejects, why: 'too large' } },
 });
-const application = (runs: number, rejects?: number) => ({ ...report(runs, rejects), labels: { zone: 'a' } });
 const renderer = (runs: number, rejects?: number) => ({ ...report(runs, rejects), state: 'ok', prefixes: [PREFIX] });
 
-const subscriber = (runs: number, rejects?: number) => ({
+const application = (runs: number, rejects?: number) => ({
   runs,
   rejection: report(runs, rejects).refuses[PREFIX],
-  labels: {},
+  labels: { zone: 'a' },
   process: '1',
   node: 'host-1',
 });
@@ -111,13 +109,12 @@ const CASES: readonly Case[] = [
     instance: RUNS_STABLE,
   },
   {
-    name: 'reports for one configuration, merged with shared ones',
+    name: 'reports for one configuration, merged with those of templates',
     keys: {
       ...canaryOn('app-1'),
-      [SUBSCRIBER_KEY]: subscriber(1, 2),
-      [APPLICATION_KEY]: application(1),
-      [`/_roster/subscribers/${PREFIX}lb-2@a`]: subscriber(1),
-      '/_roster/subscribers//config/pay/pay-1': subscriber(1),
+      [APPLICATION_KEY]: application(1, 2),
+      [`/_roster/subscribers/${PREFIX}lb-2@a`]: application(1),
+      '/_roster/subscribers//config/pay/pay-1': application(1),
       [RENDERER_KEY]: renderer(1),
     },
     status: { release: 1, canary: 2, subscribers: ['app-1 1/2 rejects 2', 'lb-1 1/1', 'lb-2 1/1'] },
@@ -258,12 +255,7 @@ async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }
   const { reader } = await importModule('releases/reader');
   const { isCanaryRejected } = await importModule('screens/releases/summary');
   const { subscribers: reports } = await importModule('fleet/records');
-  const mirrors = [
-    live.configurationsMirror,
-    live.reportsMirror,
-    reports,
-    (await importModule('store/templates')).mirror,
-  ];
+  const mirrors = [live.configurationsMirror, reports, (await importModule('store/templates')).mirror];
   onTestFinished(() => {
     for (const mirror of mirrors) {
       mirror.state.value = 'reading';
@@ -290,8 +282,9 @@ async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }
 async function readOutcome(reportKey: string, pool: string | undefined): Promise<object | undefined> {
   const text = await getText(reportKey);
   if (text === undefined) return undefined;
-  const { runs, refuses } = JSON.parse(text);
-  // A renderer omits configurations without a record; an application reports 0.
+  const { runs, refuses, rejection } = JSON.parse(text);
+  if (typeof runs === 'number') return { pool, runs, rejects: rejection?.release };
+  // A renderer omits configurations without a record.
   return { pool, runs: runs?.[PREFIX] ?? 0, rejects: refuses?.[PREFIX]?.release };
 }
 
@@ -334,7 +327,7 @@ describe('release records', () => {
     try {
       const config = await client.config<{ pool: string }>(PREFIX, { instance: 'web-1' });
       const readBoth = async () => ({
-        application: await readOutcome('/_roster/programs/web-1', config.value.pool),
+        application: await readOutcome(`/_roster/subscribers/${PREFIX}web-1`, config.value.pool),
         renderer: await readOutcome('/_roster/renderers/web-1/pool.toml', fixture.read('pool')),
       });
       await expect.poll(readBoth, { timeout: 30_000 }).toEqual({ application: instance, renderer: instance });

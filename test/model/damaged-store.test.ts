@@ -31,7 +31,7 @@ const KEYS: Record<RecordKind, (i: number) => string> = {
   override: (i) => `/_roster/overrides/${i === 0 ? 'own/h:own:80' : `shop/h${i}:shop:80`}`,
   failure: (i) => `/_roster/failures/shop/h${i + 1}:shop:80`,
   reads: (i) => `/_roster/reads/shop/h${i}`,
-  program: (i) => `/_roster/programs/p${i}`,
+  subscriber: (i) => `/_roster/subscribers//config/configuration-${i}/p${i}`,
   renderer: (i) => `/_roster/renderers/h${i}/web.toml`,
   configuration: (i) => `/_roster/config//config/configuration-${i}/`,
   canary: (i) => `/_roster/config//config/canary-${i}/canary`,
@@ -167,8 +167,8 @@ it('an application does not report running a canary that it cannot read', async 
   try {
     expect((await library.config('/config/unreadable/', { instance: 'honest' })).value).toEqual({ pool: '10' });
     await expect
-      .poll(async () => JSON.parse((await library.get('/_roster/programs/honest'))!))
-      .toMatchObject({ runs: { '/config/unreadable/': 1 }, refuses: { '/config/unreadable/': { release: 2 } } });
+      .poll(async () => JSON.parse((await library.get('/_roster/subscribers//config/unreadable/honest'))!))
+      .toMatchObject({ runs: 1, rejection: { release: 2 } });
     expect(await ctl('config publish /config/unreadable/@1')).toMatchObject({ code: 0 });
     expect(await library.get('/_roster/config//config/unreadable/canary')).toBeUndefined();
   } finally {

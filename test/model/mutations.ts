@@ -44,7 +44,7 @@ export const VALID_RECORDS = {
     checks: [{ check: 'tcp 127.0.0.1:80', since: TIMESTAMP, output: 'refused' }],
   },
   reads: { host: 'h', keys: ['/config/good/'] },
-  program: { ...RELEASE_REPORT, labels: { zone: 'a' } },
+  subscriber: { runs: 1, rejection: { release: 2, why: 'too large' }, labels: { zone: 'a' }, process: '1', node: 'h1' },
   renderer: {
     resource: 'web.toml',
     template: 'web.tmpl',

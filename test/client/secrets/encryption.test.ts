@@ -293,7 +293,7 @@ describe('client.config with a key file', () => {
     const config = await client.config(prefix, { secretKeyFile: file, instance, schema: z.object({ token }) });
     const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
     await client.put(`${prefix}token`, (await runSealCommand('hunter2-Xq7')).stdout.trimEnd());
-    const report = () => client.get(`/_roster/programs/${instance}`);
+    const report = () => client.get(`/_roster/subscribers/${prefix}${instance}`);
     await expect.poll(report).toContain(expected);
     expect(`${inspect(await problem)} ${await report()}`).not.toMatch(/hunter2|aHVudGVy/);
     config.close();
