@@ -56,7 +56,7 @@ export interface PublishedTemplate {
    * reported as just the directory. Omitted until the first render, and if a path may have been derived from a secret.
    */
   readonly reads?: readonly string[] | undefined;
-  /** The services that the template uses, by name. Omitted until the first render, and before version 0.3.0. */
+  /** The services that the template uses, by name. Omitted until the first render. */
   readonly services?: Readonly<Record<string, AppliedList>> | undefined;
   /** Set if the template lists all services. Represents the services that had no instances. */
   readonly otherServices?: AppliedList | undefined;
@@ -85,10 +85,7 @@ export interface PublishedTemplate {
   readonly checkedAt?: string | undefined;
   /** The action that makes the service load a new file, such as `systemctl reload nginx`. */
   readonly reload?: string | undefined;
-  /**
-   * With `reload`: whether the service was confirmed to be using the most recently loaded file. Omitted before version
-   * 0.4.0.
-   */
+  /** With `reload`: whether the service was confirmed to be using the most recently loaded file. */
   readonly reloadConfirmed?: boolean | undefined;
   /** Set if the renderer notices a failed reload: through a confirmation, a probe, or the exit of a restarted child. */
   readonly verifiesReloads?: boolean | undefined;

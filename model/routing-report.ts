@@ -36,11 +36,10 @@ export interface RoutingReport {
   readonly held: readonly { readonly route: string; readonly service: string; readonly count: number }[];
   /** Omitted if the renderer does not probe. */
   readonly unserved?: readonly UnservedHost[] | undefined;
-  /** Omitted before version 0.5.0, which skips every route with an option other than `strip`. */
-  readonly refused?: readonly RefusedRoute[] | undefined;
+  readonly refused: readonly RefusedRoute[];
   /** One sentence for each unusable file or record, and for each entry of `certificates` that has a problem. */
   readonly certificateProblems: readonly string[];
-  /** Omitted before version 0.5.0. */
+  /** Omitted if the renderer has no state directory. */
   readonly certificates?: CertificateReport | undefined;
   /** One sentence for each include file that is not in use as it is. Omitted if there is none. */
   readonly includeProblems?: readonly string[] | undefined;
@@ -50,7 +49,7 @@ export interface RoutingReport {
 
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
-  const { policy, retained, held, unserved = [], refused = [] } = value;
+  const { policy, retained, held, unserved = [], refused } = value;
   const { certificateProblems, certificates, includeProblems = [], outdatedTemplate } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);

@@ -27,8 +27,7 @@ export interface StatusReport {
   files: readonly { file: string; error: string }[];
   /** Why the files may be out of date, for example because the store is unreachable. */
   trouble?: string | undefined;
-  /** Absent in reports from version 0.2.0. */
-  readers?: Readers;
+  readers: Readers;
   /** Present while expired instances are held. */
   holds?: readonly HoldStatus[];
 }

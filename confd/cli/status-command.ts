@@ -62,7 +62,7 @@ function describeState(
 
 /** Formats the report as a table. */
 export function formatStatusTable({ resources, files, trouble, readers }: StatusReport, nowMs: number): string {
-  const isStale = readers?.renderer?.state === 'stale';
+  const isStale = readers.renderer?.state === 'stale';
   const rows = resources.map((resource) => {
     const { dest, revision, nextRetryMs, error } = resource;
     const retry = nextRetryMs === undefined ? '-' : formatCountdown(nextRetryMs, nowMs);

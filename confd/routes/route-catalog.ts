@@ -90,7 +90,7 @@ export class RouteCatalog {
       this.https = new SiteCertificates(stateDir, options, log, { onChange, onReport: onProbe, isServed });
   }
 
-  get report(): RoutingReport {
+  get report(): Omit<RoutingReport, 'refused'> {
     const certificates = this.https?.report ?? { certificateProblems: [] };
     return { policy: this.#policy, ...this.#summary, unserved: this.#probe?.unserved, ...certificates };
   }

@@ -19,7 +19,7 @@ export function listKeys(report: PublishedTemplate | undefined): readonly string
     const { reads = report.prefixes, services = {}, otherServices, servicesTruncated } = report;
     const names = otherServices || servicesTruncated ? [''] : Object.keys(services).map((name) => `${name}/`);
     // A render also depends on a whole layout while it waits for a case variant of a service that has no instances.
-    // Only reports from before version 0.3.0 do not say which services are used.
+    // Until its first render, a template does not say which services it uses.
     const others = reads.filter(
       (key) => report.services === undefined || !DEFAULT_ROOTS.some((root) => root === key || root === `${key}/`),
     );

@@ -13,13 +13,11 @@ export interface LoadBalancer {
   readonly name: string;
   /** Undefined if its report is invalid, so that it may belong to any group. */
   readonly group: string | undefined;
-  /** Undefined if its report is invalid, has expired, or is from a version before 0.5.0. */
+  /** Undefined if its report is invalid, has expired, or does not cover certificates. */
   readonly report: CertificateReport | undefined;
   /** Why `report` is missing or may be out of date. */
   readonly doubt: string | undefined;
 }
-
-export const OLD_RENDERER = 'the renderer is older than 0.5.0';
 
 /** Sorted by name. */
 export function listLoadBalancers(files: readonly ReportedFile[], nodes: readonly NodeStatus[]): LoadBalancer[] {
@@ -35,7 +33,8 @@ export function listLoadBalancers(files: readonly ReportedFile[], nodes: readonl
         name: records.length === 1 ? node : `${node}:${dest ?? resource}`,
         group: report?.group ?? DEFAULT_GROUP,
         report,
-        doubt: report === undefined ? OLD_RENDERER : findRendererDoubt(node, statuses.get(node)),
+        doubt:
+          report === undefined ? `${node} does not report certificates` : findRendererDoubt(node, statuses.get(node)),
       };
     });
   });

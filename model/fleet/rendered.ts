@@ -3,6 +3,8 @@ import { type AppliedList, PUBLISHED_SERVICES_MAX, type PublishedTemplate } from
 import { DEFAULT_PREFIXES, INSTANCE_LAYOUTS, type InstanceRecord } from '../services/layout.ts';
 import { digestInstances } from '../services/list-digest.ts';
 
+const NOT_RENDERED = 'the file has not been rendered yet';
+
 export type RenderedState =
   | { readonly state: 'unused' | 'applied' }
   | { readonly state: 'pending' | 'failed'; readonly reason: string };
@@ -50,11 +52,10 @@ function toUnappliedState({ state, error }: PublishedTemplate, reason: string): 
   return state === 'failed' ? { state, reason: error ?? reason } : { state: 'pending', reason };
 }
 
-/** The template has not run yet, or the renderer is older than 0.3.0. */
+/** The template has not been rendered yet, or has only failed. */
 function computeUnreportedState(report: PublishedTemplate, service: string): RenderedState {
   const { reads, prefixes, state, renderedAt } = report;
-  if (state === 'waiting' && renderedAt === undefined)
-    return toUnappliedState(report, 'the file has not been rendered yet');
+  if (state === 'waiting' && renderedAt === undefined) return toUnappliedState(report, NOT_RENDERED);
   const isRead = Object.values(DEFAULT_PREFIXES).some((root) => {
     const directory = `${root}/${service}/`;
     const overlaps = (path: string): boolean =>
@@ -62,6 +63,5 @@ function computeUnreportedState(report: PublishedTemplate, service: string): Ren
     return prefixes.some(overlaps) && (reads?.some(overlaps) ?? true);
   });
   if (!isRead) return { state: 'unused' };
-  const reason = 'the renderer does not report which instances it has applied; upgrade it to 0.3.0 or later';
-  return { state: 'failed', reason: report.error ?? reason };
+  return toUnappliedState(report, NOT_RENDERED);
 }

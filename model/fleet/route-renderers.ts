@@ -41,11 +41,7 @@ export function findProbeDoubt(name: string, routing: RoutingReport, route: stri
 export function findOptionProblem(
   { refused }: RoutingReport,
   route: Route,
-): { state: 'refused' | 'unsupported' | 'unknown'; reason: string } | undefined {
-  if (refused === undefined) {
-    const reason = 'Roster 0.4.0 skips the route, so its requests can reach a shorter route; upgrade the renderer';
-    return route.options && { state: 'unsupported', reason };
-  }
+): { state: 'refused' | 'unknown'; reason: string } | undefined {
   const key = formatRouteKey(route);
   const entry = refused.find((each) => (each.route ?? key) === key);
   return entry && { state: entry.route === undefined ? 'unknown' : 'refused', reason: entry.reason };

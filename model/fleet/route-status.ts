@@ -27,7 +27,7 @@ import type { ServiceStatus } from './service-status.ts';
 
 const SERVED_STATES = ['active', 'unavailable', 'retained'] as const;
 /** `partial` accompanies another state when only some instances are rejected. */
-const PROBLEM_STATES = ['conflict', 'rejected', 'partial', 'invalid', 'limit', 'refused', 'unsupported'] as const;
+const PROBLEM_STATES = ['conflict', 'rejected', 'partial', 'invalid', 'limit', 'refused'] as const;
 
 export type RouteState = (typeof SERVED_STATES | typeof PROBLEM_STATES)[number] | RouteDoubt['state'];
 
@@ -46,7 +46,6 @@ export const ROUTE_STATE_LABELS: Readonly<Record<RouteState, string>> = {
   unconfirmed: 'reload not confirmed',
   unserved: 'not served',
   refused: 'refused (503)',
-  unsupported: 'options not supported',
   unknown: 'unknown',
 };
 
@@ -269,7 +268,7 @@ export function describeTable(table: RouteTable, routing: RoutingReport): Findin
       service,
       state,
       ...(state === 'unavailable' && { outage: describeOutage(instances) }),
-      ...((state === 'active' || routing.refused === undefined) && findOptionProblem(routing, route)),
+      ...(state === 'active' && findOptionProblem(routing, route)),
     };
   });
   const servedIds = new Set(served.map(formatId));

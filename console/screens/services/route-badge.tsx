@@ -20,7 +20,6 @@ export const ROUTE_BADGES: Readonly<Record<RouteState, readonly [Shape, string, 
   pending: ['wait', 'Pending', ''],
   unserved: ['fail', 'Not served', 'bad'],
   refused: ['fail', 'Refused (503)', 'bad'],
-  unsupported: ['fail', 'Options not supported', 'bad'],
   unconfirmed: ['wait', 'Reload not confirmed', ''],
   unknown: ['wait', 'Status unknown', 'warn'],
 };

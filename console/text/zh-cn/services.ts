@@ -114,7 +114,6 @@ export const services: Readonly<Record<string, string>> = {
   'Reload not confirmed': '重载未确认',
   'Status unknown': '状态未知',
   'Refused (503)': '已拒绝（503）',
-  'Options not supported': '不支持这些选项',
   'Route and options': '路由和选项',
   Service: '服务',
   'Search routes': '搜索路由',

@@ -12,12 +12,7 @@ import {
   parseStoredSummary,
   type StoredSummary,
 } from '../../../model/fleet/certificate-status.ts';
-import {
-  type LoadBalancer,
-  listLoadBalancers,
-  mayBelongTo,
-  OLD_RENDERER,
-} from '../../../model/fleet/load-balancers.ts';
+import { type LoadBalancer, listLoadBalancers, mayBelongTo } from '../../../model/fleet/load-balancers.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import type { Context } from '../../context/context.ts';
 import { type Column, printColumns, printText, sanitizeForTerminal } from '../../output/columns.ts';
@@ -112,6 +107,5 @@ function explainGaps(balancers: readonly LoadBalancer[]): string[] {
       ({ report }) => (report?.omitted ?? 0) > 0,
       `the report is truncated to ${REPORTED_CERTIFICATES_MAX} hosts, those with problems first.`,
     ),
-    ...explain(({ doubt }) => doubt === OLD_RENDERER, 'certificates are reported only by Roster 0.5.0 or later.'),
   ];
 }

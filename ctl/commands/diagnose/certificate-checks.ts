@@ -5,7 +5,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { type CertificateEntry, isCertificateProblem } from '../../../model/certificate-report.ts';
 import { formatGroupPrefix } from '../../../model/certificates/record-keys.ts';
 import type { CertificateSources } from '../../../model/fleet/certificate-status.ts';
-import { type LoadBalancer, listLoadBalancers, OLD_RENDERER } from '../../../model/fleet/load-balancers.ts';
+import { type LoadBalancer, listLoadBalancers } from '../../../model/fleet/load-balancers.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
@@ -116,10 +116,9 @@ function checkHttps(
   const secure = balancers.filter((each) => listUsed(each).length > 0);
   const plain = balancers.filter((each) => each.report?.entries.length === 0 && !lockedOut.includes(each));
   const silent = balancers.filter((each) => each.report === undefined);
-  const outdated = silent.filter(({ doubt }) => doubt === OLD_RENDERER);
   const productionNotes = [
     ...report('note', 'load balancers that report no HTTPS hosts', plain),
-    ...report('note', 'cannot check HTTPS without a valid report from Roster 0.5 or later', silent),
+    ...report('note', 'cannot check HTTPS without a valid report', silent),
   ];
   if (!hasAllFiles) {
     const text = `cannot check HTTPS without read permission on ${PUBLISHED_PREFIX}`;
@@ -129,10 +128,7 @@ function checkHttps(
   const isBroken = ({ state, expiresMs = nowMs }: CertificateEntry): boolean =>
     (isCertificateProblem(state) && state !== 'expiring') || expiresMs < nowMs;
   const failing = [...secure.filter((each) => listUsed(each).some(isBroken)), ...lockedOut];
-  const doubtful = [
-    ...secure.filter((each) => !isConfirmed(each)),
-    ...silent.filter((each) => !outdated.includes(each)),
-  ];
+  const doubtful = [...secure.filter((each) => !isConfirmed(each)), ...silent];
   const list = (own: readonly LoadBalancer[]): string => formatNameList(own.map(({ name }) => name));
   if (failing.length > 0)
     return { productionNotes, https: { result: 'fail', detail: `incomplete on ${list(failing)}` } };

@@ -307,6 +307,7 @@ describe('operating the renderer', () => {
       revision: 7,
       resources: [{ ...failed, nextRetryMs: 5_500 }],
       files: [{ file: 'f', error: 'f: bad' }],
+      readers: {},
     };
     expect(formatStatusTable(report, 1_000)).toBe(
       'FILE  STATE   REVISION  NEXT RETRY  LAST ERROR\n/d    failed  7         in 5 s      check: no\ninvalid resource file: f: bad\n',

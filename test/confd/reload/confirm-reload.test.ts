@@ -46,14 +46,16 @@ describe('confirm_reload', () => {
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
     const resources = renderer.status();
     expect(resources[0]!.reloadConfirmed).toBe(expected);
-    const table = formatStatusTable({ revision: 1, resources, files: [] }, 0);
+    const table = formatStatusTable({ revision: 1, resources, files: [], readers: {} }, 0);
     expect(table.includes('reload sent, not confirmed')).toBe(expected === false);
   });
 
   it('keeps a multi-line error in one row of the status table', () => {
     const error = { stage: 'reload', message: 'one\n  two' } as const;
     const resource = { resource: 'x', dest: '/x', state: 'failed', revision: 1, error, nextRetryMs: 0 } as const;
-    expect(formatStatusTable({ revision: 1, resources: [resource], files: [] }, 0)).toMatch(/reload: one two\n$/);
+    expect(formatStatusTable({ revision: 1, resources: [resource], files: [], readers: {} }, 0)).toMatch(
+      /reload: one two\n$/,
+    );
   });
 
   it('ignores a confirmation record for a different version, and removes the record along with its file', async (context) => {
@@ -74,7 +76,7 @@ describe('confirm_reload', () => {
     expect((await fixture.listFiles()).filter((name) => !name.startsWith('.roster-files'))).toEqual([]);
   });
 
-  it('treats reloads by renderers older than 0.4.0 as unconfirmed', () => {
+  it('treats a reload as unconfirmed unless the report confirms it', () => {
     const report = { resource: 'x', prefixes: [], state: 'ok', reloads: 1 } as const;
     expect([report, { ...report, reload: 'true' }].map(isReloadConfirmed)).toEqual([undefined, false]);
   });

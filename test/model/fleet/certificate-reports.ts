@@ -13,7 +13,7 @@ export const buildValidEntry = (name: string, fields: Partial<CertificateEntry> 
   ...fields,
 });
 
-/** Without `fields`, the report of version 0.4.0. */
+/** Without `fields`, the report does not cover certificates. */
 export function buildReportKeys(node: string, fields?: Partial<CertificateReport>, problems: string[] = []): Keys {
   const certificates = fields && { group: 'default', access: 'granted' as const, entries: [], omitted: 0, ...fields };
   const record: PublishedTemplate = {
@@ -24,7 +24,14 @@ export function buildReportKeys(node: string, fields?: Partial<CertificateReport
     state: 'ok',
     services: {},
     otherServices: {},
-    routing: { policy: DEFAULT_POLICY, retained: [], held: [], certificateProblems: problems, certificates },
+    routing: {
+      policy: DEFAULT_POLICY,
+      retained: [],
+      held: [],
+      refused: [],
+      certificateProblems: problems,
+      certificates,
+    },
   };
   return { [formatPublishedKey(node, 'r.toml')]: JSON.stringify(record) };
 }

@@ -39,7 +39,7 @@ it.each<[string, Keys, string]>([
   ['is denied', buildReportKeys('lb-2', { access: 'denied' }), '1/2 not served'],
   ['has no key file', buildReportKeys('lb-2', { access: 'no-key-file' }), '1/2 not served'],
   ['has not reached the store', buildReportKeys('lb-2', { access: 'unknown' }), '1/2 not confirmed'],
-  ['runs 0.4.0', buildReportKeys('lb-2'), '1/2 not confirmed'],
+  ['does not report certificates', buildReportKeys('lb-2'), '1/2 not confirmed'],
   ['has an invalid report', { [formatPublishedKey('lb-2', 'r.toml')]: '{' }, '1/2 not confirmed'],
   [
     'is unreachable',

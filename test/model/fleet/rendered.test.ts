@@ -49,13 +49,10 @@ describe('computeRenderedState', () => {
     expect(computeRenderedState({ ...all, servicesTruncated: true }, 'web', []).state).toBe('pending');
   });
 
-  it('never confirms a report from a version 0.2.0 renderer', () => {
-    const old = report({ prefixes: ['/services'], reads: ['/services/web/'] });
-    expect(computeRenderedState(old, 'web', [])).toEqual({
-      state: 'failed',
-      reason: expect.stringContaining('upgrade'),
-    });
-    expect(computeRenderedState(old, 'web-admin', []).state).toBe('unused');
+  it('attributes a template that has only failed to the services that it may read', () => {
+    const failed = report({ state: 'failed', error: 'render: no', prefixes: ['/services'], reads: ['/services/web/'] });
+    expect(computeRenderedState(failed, 'web', [])).toEqual({ state: 'failed', reason: 'render: no' });
+    expect(computeRenderedState(failed, 'web-admin', []).state).toBe('unused');
   });
 
   it('rejects reports with malformed lists', () => {

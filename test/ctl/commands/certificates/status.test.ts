@@ -71,7 +71,7 @@ it('lists the certificates of a group', async () => {
 });
 
 it('explains why load balancers do not serve stored certificates', async () => {
-  await put(report('lb-1', { access: 'denied' }), report('lb-2', { access: 'no-key-file' }), report('lb-3'));
+  await put(report('lb-1', { access: 'denied' }), report('lb-2', { access: 'no-key-file' }));
   await put(
     report('lb-4', { group: 'internal', omitted: 3 }),
     buildStored('default', 'a.test'),
@@ -79,11 +79,9 @@ it('explains why load balancers do not serve stored certificates', async () => {
   );
   expect((await run('certificate list')).stdout).toMatchInlineSnapshot(`
     "HOST    GROUP     SOURCE    EXPIRES     SERVED BY  STATUS
-    a.test  default   imported  in 30 days  0 of 3     not served on lb-1:
+    a.test  default   imported  in 30 days  0 of 2     not served on lb-1:
                                                        permission denied; not served
-                                                       on lb-2: no key file; not
-                                                       confirmed on lb-3: the
-                                                       renderer is older than 0.5.0
+                                                       on lb-2: no key file
     b.test  internal  imported  in 30 days  0 of 1     not confirmed: the report is
                                                        truncated
 
@@ -92,7 +90,6 @@ it('explains why load balancers do not serve stored certificates', async () => {
       rosterctl user add USER --preset load-balancer
     lb-2: cannot use stored certificates without --secret-key-file.
     lb-4: the report is truncated to 500 hosts, those with problems first.
-    lb-3: certificates are reported only by Roster 0.5.0 or later.
     "
   `);
   expect((await run('certificate list --group internal')).stdout).not.toMatch(/a\.test|lb-1/);
@@ -150,12 +147,11 @@ const secure = (fields: Partial<CertificateEntry> = {}) => report('lb-1', { entr
 
 it.each<[string, Keys, string | undefined]>([
   ['no load balancer', {}, undefined],
-  ['version 0.4.0', report('lb-1', undefined, ['expired']), undefined],
   ['no HTTPS', report('lb-1', { access: 'denied' }), undefined],
   ['no routes', secure({ state: 'unused', expiresMs: 1 }), undefined],
   ['a valid certificate', secure(), 'pass'],
   ['one that expires soon', secure({ state: 'expiring' }), 'pass'],
-  ['peers without HTTPS', { ...secure(), ...report('lb-2', { access: 'no-key-file' }), ...report('lb-3') }, 'pass'],
+  ['peers without HTTPS', { ...secure(), ...report('lb-2', { access: 'no-key-file' }) }, 'pass'],
   ['a missing certificate', secure({ state: 'missing' }), 'fail'],
   ['a denied peer', { ...secure(), ...report('lb-2', { access: 'denied' }) }, 'fail'],
   ['no probe', secure({ state: 'unconfirmed', isServed: undefined }), 'unknown'],

@@ -39,7 +39,7 @@ async function report(node: string, routing: Partial<RoutingReport> = {}, fields
     state: 'ok',
     services: {},
     otherServices: {},
-    routing: { policy: DEFAULT_POLICY, retained: [], held: [], certificateProblems: [], ...routing },
+    routing: { policy: DEFAULT_POLICY, retained: [], held: [], refused: [], certificateProblems: [], ...routing },
     ...fields,
   };
   await client.put(formatPublishedKey(node, 'r.toml'), JSON.stringify(record));
