@@ -43,7 +43,7 @@ export interface RoutingReport {
   readonly certificates?: CertificateReport | undefined;
   /** One sentence for each include file that is not in use as it is. Omitted if there is none. */
   readonly includeProblems?: readonly string[] | undefined;
-  /** Set if the template is a copy of the built-in template of the older `version`. */
+  /** Set if the template is a copy of the built-in template of the older `version`, which may be `unmarked`. */
   readonly outdatedTemplate?: { readonly path: string; readonly version: string } | undefined;
 }
 

@@ -15,7 +15,7 @@ import { addInclude, MAIN_FILE } from '../../confd/proxies/nginx/main-file.ts';
 import { inspectHost, PROXIES } from '../../confd/proxies/proxies.ts';
 import { resolveIncludeDir } from '../../confd/proxies/proxy-template.ts';
 import { formatResource, replaceSettings } from '../../confd/proxies/resource-text.ts';
-import { formatCopy, readPorts, recognizeCopy, UNMARKED_VERSION } from '../../confd/proxies/template-copy.ts';
+import { formatCopy, readPorts, recognizeCopy } from '../../confd/proxies/template-copy.ts';
 import { parseResources, type Resource } from '../../confd/resources/template-resource.ts';
 import { fileError, readAndParseFile, setupError } from '../../server/programs/setup/files.ts';
 
@@ -44,7 +44,7 @@ interface Setup {
   readonly settings: ProxySettings;
   readonly dest: string;
   readonly socket: string | undefined;
-  /** False for the resource of version 0.4.0, which needs a template file. */
+  /** False if the resource has no proxy settings, and so needs a template file. */
   readonly hasSettings: boolean;
 }
 
@@ -81,8 +81,7 @@ export async function planProxyFiles(
   if (output === '' && !existsSync(`/etc/${name}`))
     throw setupError(`/etc/${name} does not exist; install ${name} first`);
   const options = { ...(await inspectHost({ ...settings, socket })), isCopy: true };
-  const includeDir = resolveIncludeDir(templatePath);
-  const template = writesTemplate ? formatCopy(PROXIES[name].formatTemplate(options), includeDir, settings) : undefined;
+  const template = writesTemplate ? formatCopy(PROXIES[name].formatTemplate(options), settings) : undefined;
 
   const isEdited = oldTemplate !== undefined && (recognizeCopy(oldTemplate)?.isEdited ?? true);
   // Settings are part of a template's text, so new ones would not reach an edited template.
@@ -111,8 +110,6 @@ export async function planProxyFiles(
       attempt(templatePath, rmSync);
       lines.push(`removed ${templatePath}; the renderer now uses its built-in template`);
     }
-    if (template !== undefined && existsSync(includeDir))
-      lines.push(`note: Roster ${UNMARKED_VERSION} cannot render the copy while ${includeDir} exists`);
     if (name === 'nginx' && previous?.settings.name === name) lines.push(...moveOutput(previous.dest, dest));
     if (name === 'nginx' && existsSync(NGINX_DEFAULT_SITE))
       lines.push(`note: ${NGINX_DEFAULT_SITE} answers for hosts without a route`);
@@ -127,7 +124,7 @@ function describeLostEdits(path: string): string {
   To discard them, including any access rules, pass --write-template --force.`;
 }
 
-/** Removing an edit from the template takes effect at once, and a copy from version 0.4.0 ignores include files. */
+/** Removing an edit from the template takes effect at once, and the template may ignore include files. */
 function describeKeptTemplate(path: string): string {
   return `note: ${path} has your edits, so the renderer uses it instead of the built-in template
   To get Roster's fixes, copy the edits to ${resolveIncludeDir(path)}/, and then delete the template.`;
@@ -149,7 +146,7 @@ function parseSetup(resourceText = '', templateText = '', probePort?: number): S
   for (const { templates, reload } of resources) {
     const { dest, proxy } = templates.find(({ src }) => src === TEMPLATE_NAME) ?? {};
     if (dest === undefined) continue;
-    // The resource of version 0.4.0 has no settings.
+    // Without proxy settings, the destination or the reload confirmation reveals the proxy.
     const kind = reload.confirmation?.kind;
     const owner = PROXY_NAMES.find((each) => dest.startsWith(`/etc/${each}/`));
     const name = proxy?.name ?? owner ?? (kind === 'status' ? 'caddy' : kind);

@@ -41,7 +41,7 @@ export interface ProxyTarget {
   readonly src: string;
   readonly dest: string;
   readonly engine: EngineSetting | undefined;
-  /** Undefined in the resource of version 0.4.0, which has no built-in template and no include files. */
+  /** Undefined if the resource has no proxy settings, and so no built-in template and no include files. */
   readonly proxy?: ProxyOptions | undefined;
   readonly countsFile?: string | undefined;
 }
@@ -152,7 +152,7 @@ export class ProxyTemplate {
       this.#logProblems();
       return this.#cache.load(src, engine);
     }
-    // `roster confd --proxy` has always ignored such a copy, which does not configure the proxy's process.
+    // An unmarked copy does not configure the proxy's process, so `roster confd --proxy` cannot use it.
     this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
     this.#hasStaleSettings = this.#hasOwnTemplate && hasOtherSettings(text, proxy);
     const options = await this.#inspectHost(proxy);

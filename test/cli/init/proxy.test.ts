@@ -1,4 +1,4 @@
-/** test/packaging/proxy-upgrade.test.ts covers the distributions' layouts, and runs the files with real proxies. */
+/** test/packaging/proxy-init.test.ts covers the distributions' layouts, and runs the files with real proxies. */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -13,7 +13,7 @@ import { recognizeCopy, TEMPLATE_VERSION } from '../../../confd/proxies/template
 import { Template } from '../../../confd/resources/resource-fields.ts';
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { SettingsFile } from '../../../server/programs/setup/settings-file.ts';
-import { readReleasedResource, readReleasedTemplate } from '../../confd/proxies/released-files.ts';
+import { formatPlainResource, formatUnmarkedCopy } from '../../confd/proxies/plain-files.ts';
 
 const RESOURCE = 'conf.d/routes.toml';
 const TEMPLATE = 'templates/routes.tmpl';
@@ -47,8 +47,8 @@ function createFixture() {
       const files = names.filter((name) => statSync(join(directory, name)).isFile());
       return Object.fromEntries(files.map((name) => [name, read(name)]));
     },
-    writeReleasedFiles(proxy: ProxyName, template = readReleasedTemplate(proxy)) {
-      write(RESOURCE, readReleasedResource(proxy));
+    writePlainFiles(proxy: ProxyName, template = formatUnmarkedCopy(proxy)) {
+      write(RESOURCE, formatPlainResource(proxy));
       write(TEMPLATE, template);
       write('settings', 'CONFD_PUBLISH=state\nCONFD_ROUTE_PROBE_PORT=8080\n');
     },
@@ -131,42 +131,31 @@ describe.skipIf(changesHost).each(PROXY_NAMES)('roster init renderer --proxy %s'
     await init(`${command} --force --write-template`);
     write('templates/routes.d/all-hosts.conf', '# Ours\n');
     await check();
-    for (const template of ['{{range routes}}{{.Host}}{{end}}', readReleasedTemplate(proxy)]) {
+    for (const template of ['{{range routes}}{{.Host}}{{end}}', formatUnmarkedCopy(proxy)]) {
       write(TEMPLATE, template);
       await check(/routes\.d are ignored, because \S+routes\.tmpl does not apply them/);
     }
   });
 
-  it('removes an unedited copy from 0.4.0, and keeps its ports', async () => {
-    const { init, check, read, readFields, readFiles, writeReleasedFiles } = createFixture();
-    writeReleasedFiles(proxy);
-    expect(await init(command)).toMatch(/removed \S+routes\.tmpl/);
-    expect(readFields()).toMatchObject({ proxy, ...PORTS });
-    expect(read(RESOURCE).replace(/^proxy.*\n/gm, '')).toBe(readReleasedResource(proxy));
-    expect(Object.keys(readFiles()).sort()).toEqual([RESOURCE, 'settings']);
-    expect(read('settings')).toMatch(/^CONFD_ROUTE_PROBE_PORT=8080$/m);
-    await check();
-  });
-
-  it('keeps an edited copy from 0.4.0 with a note, after which the copy can be deleted', async () => {
-    const { directory, init, check, read, readFields, writeReleasedFiles } = createFixture();
-    const edited = `${readReleasedTemplate(proxy)}# Ours\n`;
-    writeReleasedFiles(proxy, edited);
+  it('keeps an unmarked copy and its ports with a note, after which the copy can be deleted', async () => {
+    const { directory, init, check, read, readFields, writePlainFiles } = createFixture();
+    writePlainFiles(proxy);
     expect(await init(command)).toMatch(/note: \S+routes\.tmpl has your edits.*routes\.d\/, and then delete/s);
-    expect(read(TEMPLATE)).toBe(edited);
+    expect(read(TEMPLATE)).toBe(formatUnmarkedCopy(proxy));
+    expect(read(RESOURCE).replace(/^proxy.*\n/gm, '')).toBe(formatPlainResource(proxy));
+    expect(read('settings')).toMatch(/^CONFD_ROUTE_PROBE_PORT=8080$/m);
     rmSync(join(directory, TEMPLATE));
     expect(readFields()).toMatchObject({ proxy, ...PORTS });
     await check();
   });
 
-  it('keeps the ports and an edited template from 0.4.0 with --force, and saves the resource', async () => {
-    const { init, read, readFields, writeReleasedFiles } = createFixture();
-    const edited = `${readReleasedTemplate(proxy)}# Ours\n`;
-    writeReleasedFiles(proxy, edited);
+  it('keeps an unmarked copy and its ports with --force, and saves the resource', async () => {
+    const { init, read, readFields, writePlainFiles } = createFixture();
+    writePlainFiles(proxy);
     expect(await init(`${command} --force`)).toContain('has your edits');
     expect(readFields()).toMatchObject({ proxy, ...PORTS });
-    expect(read(TEMPLATE)).toBe(edited);
-    expect(read('routes.toml.orig')).toBe(readReleasedResource(proxy));
+    expect(read(TEMPLATE)).toBe(formatUnmarkedCopy(proxy));
+    expect(read('routes.toml.orig')).toBe(formatPlainResource(proxy));
   });
 
   it('keeps every setting that is not given with --force, even for another proxy', async () => {
@@ -224,21 +213,18 @@ describe.skipIf(changesHost)('roster init renderer --proxy', () => {
     expect(read('settings')).toMatch(/^CONFD_ROUTE_PROBE_PORT=81$/m);
   });
 
-  it('keeps the HTTP port if an edited template from 0.4.0 does not reveal it', async () => {
-    const { init, read, readFields, writeReleasedFiles } = createFixture();
-    writeReleasedFiles('nginx', readReleasedTemplate('nginx').replaceAll('listen 8080;', 'listen 10.0.0.1:8080;'));
+  it('keeps the HTTP port if the template does not reveal it', async () => {
+    const { init, read, readFields, writePlainFiles } = createFixture();
+    writePlainFiles('nginx', formatUnmarkedCopy('nginx').replaceAll('listen 8080;', 'listen 10.0.0.1:8080;'));
     await init('renderer --proxy nginx');
     expect(readFields()).toMatchObject(PORTS);
     expect(read('settings')).toMatch(/^CONFD_ROUTE_PROBE_PORT=8080$/m);
   });
 
-  it.each([
-    ['Windows line endings', (text: string) => text.replaceAll('\n', '\r\n')],
-    ['no reload confirmation', (text: string) => text.replace(/^confirm_reload.*\n/m, '')],
-  ])('adds the settings to a resource from 0.4.0 with %s', async (_, edit) => {
-    const { init, check, write, readFields, writeReleasedFiles } = createFixture();
-    writeReleasedFiles('nginx');
-    write(RESOURCE, edit(readReleasedResource('nginx')));
+  it('adds the settings to a resource with Windows line endings', async () => {
+    const { init, check, write, readFields, writePlainFiles } = createFixture();
+    writePlainFiles('nginx');
+    write(RESOURCE, formatPlainResource('nginx').replaceAll('\n', '\r\n'));
     await init('renderer --proxy nginx');
     expect(readFields()).toMatchObject({ proxy: 'nginx', ...PORTS });
     await check();
@@ -246,11 +232,11 @@ describe.skipIf(changesHost)('roster init renderer --proxy', () => {
 
   it.each([
     ['is invalid', '[template'],
-    ['belongs to another proxy', readReleasedResource('caddy')],
+    ['belongs to another proxy', formatPlainResource('caddy')],
     ['cannot take the settings', 'template = { src = "routes.tmpl", dest = "/etc/nginx/routes.conf" }\n'],
   ])('replaces a resource that %s only with --force', async (_, text) => {
-    const { init, check, read, write, readFiles, writeReleasedFiles } = createFixture();
-    writeReleasedFiles('nginx');
+    const { init, check, read, write, readFiles, writePlainFiles } = createFixture();
+    writePlainFiles('nginx');
     write(RESOURCE, text);
     const before = readFiles();
     await expect(init('renderer --proxy nginx')).rejects.toThrow(/--force.*routes\.toml|routes\.toml.*--force/s);
@@ -263,16 +249,9 @@ describe.skipIf(changesHost)('roster init renderer --proxy', () => {
   it("does not move the output of the user's own template when --force resets the destination", async () => {
     const { directory, init, read, write } = createFixture();
     write('main.conf', 'http {}');
-    write(RESOURCE, readReleasedResource('nginx').replace(/^dest.*/m, `dest = "${directory}/main.conf"`));
+    write(RESOURCE, formatPlainResource('nginx').replace(/^dest.*/m, `dest = "${directory}/main.conf"`));
     expect(await init('renderer --proxy nginx --force')).toContain(`no longer updates ${directory}/main.conf`);
     expect(read('main.conf')).toBe('http {}');
-  });
-
-  it('notes that include files prevent a downgrade', async () => {
-    const { init, write } = createFixture();
-    expect(await init('renderer --proxy nginx --write-template')).not.toContain('0.4.0');
-    write('templates/routes.d/all-hosts.conf', 'deny all;');
-    expect(await init('renderer --proxy nginx --write-template')).toMatch(/0\.4\.0 cannot render .*routes\.d exists/);
   });
 
   it.each([

@@ -8,34 +8,20 @@ import {
   readPorts,
   recognizeCopy,
   TEMPLATE_VERSION,
+  UNMARKED_VERSION,
 } from '../../../confd/proxies/template-copy.ts';
-import { RELEASED_TEMPLATES, readReleasedTemplate } from './released-files.ts';
+import { formatUnmarkedCopy } from './plain-files.ts';
 
 function createCopy(name: ProxyName): string {
   const build = { program: name, version: PROXIES[name].versions.assumed, details: '' };
   const template = PROXIES[name].formatTemplate({ ...DEFAULT_PROXY_SETTINGS, name, build, hasIpv6: true });
-  return formatCopy(template, '/etc/confd/templates/routes.d');
+  return formatCopy(template);
 }
 
-describe.each(RELEASED_TEMPLATES)('the %s template of 0.4.0', (name) => {
-  it.each([
-    [80, 443],
-    [8080, 8443],
-    [443, 80],
-    [1, 65_535],
-  ])('is unedited with ports %i and %i', (httpPort, httpsPort) => {
-    const text = readReleasedTemplate(name, httpPort, httpsPort);
-    expect(recognizeCopy(text)).toEqual({ version: '0.4.0', isEdited: false });
-    expect(readPorts(text)).toEqual({ httpPort, httpsPort });
-  });
-
-  it('is edited if any line is missing', () => {
-    const lines = readReleasedTemplate(name).split('\n');
-    for (const index of lines.keys()) {
-      const text = lines.filter((_, other) => other !== index).join('\n');
-      expect(recognizeCopy(text), lines[index]).toEqual({ version: '0.4.0', isEdited: true });
-    }
-  });
+it.each(PROXY_NAMES)('treats an unmarked copy for %s as edited, and reads its ports', (name) => {
+  const text = formatUnmarkedCopy(name);
+  expect(recognizeCopy(text)).toEqual({ version: UNMARKED_VERSION, isEdited: true });
+  expect(readPorts(text)).toEqual({ httpPort: 8080, httpsPort: 8443 });
 });
 
 describe.each(PROXY_NAMES)('a copy of the built-in %s template', (name) => {
@@ -54,15 +40,20 @@ describe.each(PROXY_NAMES)('a copy of the built-in %s template', (name) => {
     expect(recognizeCopy(text)).toEqual({ version: TEMPLATE_VERSION, isEdited: true });
   });
 
-  it("is the user's own template without its mark, not one of 0.4.0", () => {
+  it("is the user's own template once its mark is deleted", () => {
     expect(recognizeCopy(copy.slice(copy.indexOf('\n') + 1))).toBeUndefined();
   });
 });
 
 describe('recognizeCopy', () => {
-  it.each(['8081', '80'])('treats port %s in only one of the servers as an edit', (port) => {
-    const text = readReleasedTemplate('nginx').replace(/(.*)listen 8080;/s, `$1listen ${port};`);
-    expect(recognizeCopy(text)).toEqual({ version: '0.4.0', isEdited: true });
+  it('recognizes a copy that version 0.5.0 wrote', () => {
+    const text = [
+      '{{/* Copied from the built-in template of Roster 0.5.0, checksum cf2edfbd60145c4c. Settings f71e2d20d99e8d96. Upgrades do not change this copy. */ -}}',
+      '{{if and (not $) (fileExists "/routes.d")}}{{parseBool "/routes.d requires Roster 0.5.0; move its directives into this template"}}{{end -}}',
+      'text',
+      '',
+    ].join('\n');
+    expect(recognizeCopy(text)).toEqual({ version: '0.5.0', isEdited: false });
   });
 
   it.each(['', '{{range routes}}server { listen 80; }{{end}}'])('does not recognize %j', (text) => {
@@ -71,7 +62,8 @@ describe('recognizeCopy', () => {
 });
 
 it.each([
-  ['0.4.0', true],
+  [UNMARKED_VERSION, true],
+  ['0.0.1', true],
   [TEMPLATE_VERSION, false],
   ['0.100.0', false],
 ])('a copy from %s is outdated: %s', (version, expected) => {
@@ -84,7 +76,7 @@ it('omits the ports that a template does not reveal', () => {
 
 it('notices that a copy has other trusted proxies or another redirect', () => {
   const settings = { trustedProxies: ['10.0.0.1', '::1'], redirectsToHttps: true };
-  const copy = `${formatCopy('text', '/routes.d', settings)} # edited`;
+  const copy = `${formatCopy('text', settings)} # edited`;
   const changes = [{ trustedProxies: ['::1', '10.0.0.1'] }, { trustedProxies: ['::1'] }, { redirectsToHttps: false }];
   expect(changes.map((change) => hasOtherSettings(copy, { ...settings, ...change }))).toEqual([false, true, true]);
 });

@@ -5,7 +5,6 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
-import { readReleasedTemplate } from '../../confd/proxies/released-files.ts';
 import { type Declaration, formatDeclaration } from '../../model/routes/oracle.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';
@@ -24,20 +23,66 @@ const SYNTAX = {
   caddy: { mark: 'request_header X-Snippet-NAME applied', clash: undefined, deny: 'respond 403' },
 };
 
-/** Adds what the renderer needs to run the proxy itself. It would ignore a copy that it recognizes. */
-function adaptReleasedTemplate({ proxy, httpPort, httpsPort }: Balancer): string {
-  const text = `{{/* .GlobalInclude */}}${readReleasedTemplate(proxy, httpPort, httpsPort)}`;
+/** A user's template, which knows nothing of route options. */
+function formatOwnTemplate({ proxy, httpPort }: Balancer): string {
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
   const user = process.geteuid?.() === 0 ? 'user nobody nogroup;' : '';
-  const adapted: Record<ProxyName, string> = {
-    nginx: `daemon off; ${user} error_log stderr; events {} http { access_log off; ${paths.join(' ')}\n${text}\n}`,
-    // HAProxy 2.2 lacks the two lines that are removed.
-    haproxy: text
-      .replace(/ {2}log \/dev.*"\/run\/haproxy/s, '  stats socket "{{.RunDir}}')
-      .replace(/.*(?:idle-close-on-response|iif\().*\n/g, ''),
-    caddy: text.replace('\thttp_port', '\tadmin "unix/{{.RunDir}}/admin.sock"\n\thttp_port'),
+  const templates: Record<ProxyName, string> = {
+    nginx: `daemon off; ${user} error_log stderr; events {}
+      http {
+        access_log off; ${paths.join(' ')}
+        server { listen ${httpPort}; return 404; }
+        {{range routes}}server {
+          listen ${httpPort};
+          server_name ~^{{.Pattern}}$;
+          if ($request_method = OPTIONS) { return 200 {{.Digest}}; }
+          {{range .Routes}}location ~ "^{{.Pattern}}(/|$)" {
+            {{with .Servers}}proxy_pass http://{{(index . 0).Endpoint}};{{else}}return 503;{{end}}
+          }
+          {{end}}location / { return 404; }
+        }
+        {{end}}
+      }\n`,
+    haproxy: `global
+        stats socket "{{.RunDir}}/admin.sock" mode 600 level admin
+      defaults
+        mode http
+        timeout connect 10s
+        timeout client 60s
+        timeout server 60s
+      frontend routes
+        bind :${httpPort}
+        http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
+        {{range routes}}{{$host := printf "{ var(txn.host) -m reg ^%s$ }" .Pattern}}
+        http-request return status 200 content-type text/plain string {{.RoutesDigest}} if METH_OPTIONS {{$host}}
+        {{end}}
+        {{range routes}}{{$host := printf "{ var(txn.host) -m reg ^%s$ }" .Pattern}}
+        {{range .Routes}}use_backend {{.Upstream}} if {{$host}} { path,concat(/) -m beg {{.Path}}/ }
+        {{end}}use_backend unrouted if {{$host}}
+        {{end}}
+      backend unrouted
+      {{range routes}}{{range .Routes}}{{if not .Inherited}}backend {{.Upstream}}
+        {{range .Servers}}server {{.Name}} {{.Endpoint}}
+        {{end}}
+      {{end}}{{end}}{{end}}\n`,
+    caddy: `{
+        admin "unix/{{.RunDir}}/admin.sock"
+      }
+      http://:${httpPort} {
+        @probe method OPTIONS
+        route {
+          {{range $site, $_ := routes}}@site{{$site}} header_regexp Host (?i)^{{.Pattern}}[.]?(:[0-9]*)?$
+          route @site{{$site}} {
+            respond @probe "{{.Digest}}" 200
+            {{range $route, $_ := .Routes}}@path{{$route}} path_regexp ^{{.Pattern}}(/|$)
+            {{if .Servers}}reverse_proxy @path{{$route}} {{.WeightedEndpoints}}{{else}}respond @path{{$route}} 503{{end}}
+            {{end}}respond 404
+          }
+          {{end}}respond 404
+        }
+      }\n`,
   };
-  return adapted[proxy];
+  return templates[proxy];
 }
 
 /** Caddy decodes and encodes a path with a backslash before it routes and forwards it. */
@@ -77,7 +122,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     return lease;
   }
 
-  it('agrees with the rules for random options, also with held instances, in an outage and with an old template', async () => {
+  it('agrees with the rules for random options, also with held instances, in an outage and with a user's template', async () => {
     const firstSeed = readEnvInteger('FC_SEED', 1);
     const rules = new Set<string>();
     for (let seed = firstSeed; seed < firstSeed + byTier({ ci: 1, soak: 30 }); seed++) {
@@ -117,9 +162,9 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
       await balancer.startStore();
       await balancer.clear();
       await register(declarations);
-      await writeFile(template, adaptReleasedTemplate(balancer));
+      await writeFile(template, formatOwnTemplate(balancer));
       await balancer.start(listFlags());
-      await check('template of 0.4.0', 200, false);
+      await check('own template', 200, false);
       expect(await balancer.ctl('route', 'list')).toContain('the template does not apply route options');
     }
     expect([...rules]).toEqual(expect.arrayContaining(['open', 'protected', 'disguised', 'refused', 'hidden', '503']));

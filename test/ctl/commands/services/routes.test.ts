@@ -203,9 +203,11 @@ it('reports unusable include files in failing', async () => {
 });
 
 it('warns about an outdated template in doctor, but not in failing', async () => {
-  await report('lb-1', { outdatedTemplate: { path: '/routes.tmpl', version: '0.4.0' } });
+  await report('lb-1', { outdatedTemplate: { path: '/routes.tmpl', version: 'unmarked' } });
   await report('lb-2');
   const { code, stdout } = await run('doctor');
-  expect(stdout.replaceAll(/\s+/g, ' ')).toContain('outdated copy of the proxy template: lb-1 (0.4.0). On each node');
+  expect(stdout.replaceAll(/\s+/g, ' ')).toContain(
+    'outdated copy of the proxy template: lb-1 (unmarked). On each node',
+  );
   expect([code, (await run('failing')).code]).toEqual([0, 0]);
 });
