@@ -9,9 +9,6 @@ interface Route {
   readonly query: URLSearchParams;
 }
 
-/** Former screen names, kept so that old links still work. */
-const SCREEN_ALIASES: Readonly<Record<string, string>> = { templates: 'files' };
-
 export const route = signal(parseCurrentRoute());
 addEventListener('hashchange', () => {
   route.value = parseCurrentRoute();
@@ -20,9 +17,8 @@ addEventListener('hashchange', () => {
 function parseCurrentRoute(): Route {
   const [path = '', query] = location.hash.replace(/^#\/?/, '').split('?', 2);
   const slash = path.indexOf('/');
-  const screen = slash < 0 ? path : path.slice(0, slash);
   return {
-    screen: SCREEN_ALIASES[screen] ?? screen,
+    screen: slash < 0 ? path : path.slice(0, slash),
     selected: slash < 0 ? undefined : fromPath(path.slice(slash + 1)),
     query: new URLSearchParams(query),
   };

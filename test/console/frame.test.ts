@@ -98,12 +98,6 @@ describe.skipIf(chromiumPath === undefined)('the console shell', () => {
     await page.context().close();
   });
 
-  it('redirects the old templates URL to Files', async () => {
-    const page = await logIn('root', 'templates');
-    await expect.poll(() => page.locator('.nav [aria-current=page]').textContent()).toBe('Files');
-    await page.context().close();
-  });
-
   it('keeps focus nearby when the focused element is removed', async () => {
     const page = await logIn('root', 'access');
     await button(page, 'Edit leaver…').click();

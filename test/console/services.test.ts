@@ -230,7 +230,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
   });
 
   it('shows that a file has never been written, and why', async () => {
-    await open('templates');
+    await open('files');
     const files = region('Files');
     await files.getByText('The file has never been written.').waitFor();
     await files.getByText('no such word').waitFor();

@@ -256,7 +256,7 @@ describe.skipIf(chromiumPath === undefined)('the console in Chromium', () => {
       'overview/changes',
       `keys/${encodeURIComponent(XSS_PAYLOAD)}`,
       'services',
-      'templates',
+      'files',
       'watch',
     ]) {
       await open(hash);
