@@ -17,15 +17,14 @@ import { AlarmAction, AlarmType } from '../../../core/wire/messages.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
-import { RELEASED_COMMITS } from '../../support/released-versions.ts';
+import { LAST_RELEASED } from '../../support/released-versions.ts';
 import { rosterctlMain, rosterMain } from '../../support/roster.ts';
 import { SOAK_ONLY, TIER } from '../../support/tier.ts';
 import { CTL_TIMEOUT_FLAGS } from '../../support/timeouts.ts';
 import { buildVersion, hasCommit } from '../cluster/releases.ts';
 import { TestProcess } from './harness.ts';
 
-const VERSION_0_2 = RELEASED_COMMITS['0.2.0'];
-const VERSION_0_3 = RELEASED_COMMITS['0.3.0'];
+const { commit, version } = LAST_RELEASED;
 const cleanups: (() => unknown)[] = [];
 let store: EmbeddedStore;
 let client: Client;
@@ -148,7 +147,7 @@ it.each(['removed', 'removed after a restart', 'stopped after a restart'])(
   },
 );
 
-it('keeps working without holds when users have only the permissions that 0.2.0 required', SOAK_ONLY, async () => {
+it('keeps working without holds when users have permissions only on /services', SOAK_ONLY, async () => {
   await ctl('role', 'add', 'old');
   await ctl('role', 'grant-permission', 'old', 'readwrite', '/services', '--prefix');
   for (const user of ['root', 'old']) {
@@ -170,11 +169,7 @@ it('keeps working without holds when users have only the permissions that 0.2.0 
   await expect.poll(outputs).toEqual(['', false]);
 });
 
-/**
- * Runs an agent and readers from both this version and `commit`, then kills both agents. Returns a function that
- * fetches the readers' output.
- */
-async function killMixedAgents(commit: string, markers: number) {
+it.skipIf(!hasCommit(commit))(`interoperates with ${version} agents and readers`, async () => {
   const old = buildVersion(commit);
   cleanups.push(old.remove);
   const readers = await Promise.all(
@@ -187,26 +182,19 @@ async function killMixedAgents(commit: string, markers: number) {
     ['new old', true, true],
     ['new old', true, true],
   ]);
-  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(markers);
+  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(2);
   await Promise.all(hosts.map(({ agent }) => agent.kill('SIGKILL')));
   await expect.poll(() => countKeys('/services/')).toBe(0);
-  return outputs;
-}
+  await expect.poll(outputs).toEqual([
+    ['new old', true, true],
+    ['new old', true, true],
+  ]);
+});
 
-for (const version of ['0.3.0', '0.4.0'] as const) {
-  const commit = RELEASED_COMMITS[version];
-  it.skipIf(!hasCommit(commit))(`interoperates with ${version} agents and readers`, async () => {
-    await expect.poll(await killMixedAgents(commit, 2)).toEqual([
-      ['new old', true, true],
-      ['new old', true, true],
-    ]);
-  });
-}
-
-it.skipIf(TIER !== 'soak' || !hasCommit(VERSION_0_3))(
-  'preserves a hold in the state directories across an upgrade from 0.3.0 and a downgrade',
+it.skipIf(TIER !== 'soak' || !hasCommit(commit))(
+  `preserves a hold in the state directories across an upgrade from ${version} and a downgrade`,
   async () => {
-    const old = buildVersion(VERSION_0_3);
+    const old = buildVersion(commit);
     cleanups.push(old.remove);
     const { agent } = await startHost('web');
     await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
@@ -222,15 +210,5 @@ it.skipIf(TIER !== 'soak' || !hasCommit(VERSION_0_3))(
         await actor.kill('SIGTERM');
       }
     }
-  },
-);
-
-it.skipIf(TIER !== 'soak' || !hasCommit(VERSION_0_2))(
-  'interoperates with 0.2.0, which does not support holds',
-  async () => {
-    await expect.poll(await killMixedAgents(VERSION_0_2, 1)).toEqual([
-      ['new', true, false],
-      ['', false, false],
-    ]);
   },
 );

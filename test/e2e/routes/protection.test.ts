@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
+import { formatUnmarkedCopy } from '../../confd/proxies/plain-files.ts';
 import { type Declaration, formatDeclaration } from '../../model/routes/oracle.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';
@@ -122,7 +123,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     return lease;
   }
 
-  it('agrees with the rules for random options, also with held instances, in an outage and with a user's template', async () => {
+  it('agrees with the rules for random options, also with held instances, in an outage and with a custom template', async () => {
     const firstSeed = readEnvInteger('FC_SEED', 1);
     const rules = new Set<string>();
     for (let seed = firstSeed; seed < firstSeed + byTier({ ci: 1, soak: 30 }); seed++) {
@@ -168,6 +169,15 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
       expect(await balancer.ctl('route', 'list')).toContain('the template does not apply route options');
     }
     expect([...rules]).toEqual(expect.arrayContaining(['open', 'protected', 'disguised', 'refused', 'hidden', '503']));
+  });
+
+  it('uses the built-in template instead of an unmarked copy, and reports the copy as outdated', async () => {
+    const path = join(balancer.confDir, 'templates/routes.tmpl');
+    await writeFile(path, formatUnmarkedCopy(proxy));
+    await balancer.register('web/1', ['live.localhost:use=a']);
+    await balancer.start(listFlags());
+    expect(await balancer.ask('live.localhost')).toBe('web');
+    expect((await balancer.readReport())?.routing?.outdatedTemplate).toEqual({ path, version: 'unmarked' });
   });
 
   it('follows new labels and edited snippets, and says why a route answers 503', async () => {
