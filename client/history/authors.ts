@@ -43,7 +43,7 @@ export async function fetchAuthors(
   return pairs.map((_, index) => authors[index] ?? UNKNOWN_AUTHOR);
 }
 
-/** Whether `error` indicates that the store is etcd, or a Roster version before 0.2.0. */
+/** Whether `error` indicates that the store is etcd, which records no authors. */
 export function isHistoryUnsupported(error: unknown): boolean {
   return error instanceof RosterError && error.status === GrpcStatus.UNIMPLEMENTED;
 }

@@ -70,7 +70,7 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
   }
   const onProblem = (message: string): void => log.warn({}, message);
   const { endpoints, scheme, tokenFile, apiToken, authToken } = settings;
-  // Version 0.2.0 accepts an incomplete key pair and connects over TLS without a client certificate.
+  // As in confd, an incomplete key pair is ignored. It still shows that the user wants TLS.
   const isUnpaired = !cert !== !key;
   if (isUnpaired)
     onProblem(

@@ -180,8 +180,8 @@ export class StandaloneProxy {
 }
 
 /**
- * Certificates belong in the state directory, because CAs limit how often they are issued. Those of an earlier version
- * stay where they are.
+ * Certificates belong in the state directory, because CAs limit how often they are issued. Any that are already in
+ * Caddy's default location stay there.
  */
 function chooseCaddyDataDir(stateDir: string, { XDG_DATA_HOME, HOME = '' }: Environment): string | undefined {
   const own = join(stateDir, 'caddy');

@@ -1,4 +1,4 @@
-/** Resource file schema: fields, types and defaults. Released field names must not change. */
+/** Resource file schema: fields, types and defaults. */
 import { constants } from 'node:os';
 import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';

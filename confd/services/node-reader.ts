@@ -73,8 +73,8 @@ export class NodeReader implements CatalogSource {
     // Throws a more useful error if the records are unreadable.
     const datacenter = this.readDatacenter();
     throw new GoCallError(
-      `other datacenters are not supported, and no agent reports --datacenter ${excerpt(name)} (agents before ` +
-        `version 0.4.0 report none); remove the @ suffix or use @${datacenter}`,
+      `other datacenters are not supported, and no agent reports --datacenter ${excerpt(name)}; ` +
+        `remove the @ suffix or use @${datacenter}`,
     );
   }
 

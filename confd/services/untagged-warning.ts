@@ -1,4 +1,4 @@
-/** Warns once per service if a filter cannot match address-only instances, such as those registered by 0.2.0 agents. */
+/** Warns once per service if a filter cannot match address-only instances, such as those that registrator writes. */
 import type { Logger } from '../../lib/log/log.ts';
 import { mergeRecords } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
@@ -33,7 +33,7 @@ export class UntaggedWarning {
       this.#warnedServices.add(service);
       this.#log.warn(
         { service, instances: ids.slice(0, LISTED_INSTANCES_MAX) },
-        'a template filter omits instances that have no tags or attributes in the store; upgrade their agents to 0.3.0 or add the json layout',
+        'a template filter omits instances that have no tags or attributes in the store; register them with the json layout too',
       );
     };
     if (isSingleRun) confirm();

@@ -165,8 +165,7 @@ export class TargetFile {
     const keepsPrevious = this.#requirements.needsBackup || (isRisky && this.#requirements.needsReload);
     let unproven = hadPrevious;
     if (unproven && this.#requirements.needsReload && !current.reloadPending) {
-      // Left behind by version 0.1.0, which does not remove it after a reload. It may be much older than the current
-      // file.
+      // No reload is pending, so the saved file is a leftover. It may be much older than the current file.
       await removePreviousVersion(place.dest);
       unproven = false;
     }

@@ -1,7 +1,7 @@
 /**
  * Detects a template's language when neither the resource nor the file name specifies it (docs/templates.md). A
- * template that parses in only one language uses that language. Plain calls such as `{{getv "/key"}}` mean the same in
- * both and are treated as Handlebars, which was supported first.
+ * template that parses in only one language uses that language. Plain calls such as `{{getv "/key"}}` parse in both and
+ * are treated as Handlebars. Their output can depend on the language, so any change to this rule changes users' files.
  */
 import Handlebars from 'handlebars';
 import { checkNestingDepth } from './handlebars-nesting.ts';
@@ -13,8 +13,8 @@ export type EngineSetting = Engine | 'consul';
 export const hasHandlebarsExtension = (path: string): boolean => /\.(?:hbs|handlebars)$/.test(path);
 
 /**
- * Helpers that existed when Handlebars was the only language, with their minimum and maximum argument counts. Never add
- * to this list: it could change the detected language of existing templates.
+ * The helpers that count as plain calls, with their minimum and maximum argument counts. Never add to this list: it
+ * could change the detected language of existing templates.
  */
 const SHARED_CALLS: Readonly<Record<string, readonly [number, number]>> = {
   ...Object.fromEntries(
@@ -66,8 +66,8 @@ function isCall(expression: Expression): expression is hbs.AST.SubExpression {
   return expression.type === 'SubExpression' || expression.type === 'MustacheStatement';
 }
 
-/** Returns whether a call uses only verbs that the original Handlebars printf supported, with one value per verb. */
-function isLegacyPrintfCall([format, ...values]: readonly Expression[]): boolean {
+/** Returns whether a call uses only the verbs %s, %v and %d, with one value per verb. */
+function isPlainPrintfCall([format, ...values]: readonly Expression[]): boolean {
   if (format?.type !== 'StringLiteral') return true;
   const verbs = [...(format as hbs.AST.StringLiteral).value.matchAll(/%(.?)/gs)].map(([, verb]) => verb);
   return verbs.every((verb) => /^[svd%]$/.test(verb!)) && verbs.filter((verb) => verb !== '%').length === values.length;
@@ -82,7 +82,7 @@ function isRenderable(expression: Expression, calls: typeof SHARED_CALLS): boole
   const name = (expression.path as hbs.AST.PathExpression).original;
   const range = Object.hasOwn(calls, name) ? calls[name]! : undefined;
   if (range === undefined || params.length < range[0] || params.length > range[1]) return false;
-  if (name === 'printf' && !isLegacyPrintfCall(params)) return false;
+  if (name === 'printf' && !isPlainPrintfCall(params)) return false;
   return params.every((param) => isRenderable(param, { ...SHARED_CALLS, ...OBJECT_CALLS }));
 }
 

@@ -57,8 +57,8 @@ export interface Cluster {
   };
   /** Samples from the responding member, one every five seconds, oldest first. */
   readonly samples: readonly Sample[];
-  /** Null without the root role. Absent if the responding member is older than 0.5.0. */
-  readonly enrollment?: {
+  /** Null without the root role. */
+  readonly enrollment: {
     readonly failures: readonly EnrollmentProblem[];
     /** The reachable members that did not report their rejections. */
     readonly unchecked: readonly string[];

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Replaces the containers of one Compose service on this host without failing a request.
-# Run it in the project directory, or set COMPOSE_FILE. Requires jq, and Roster 0.5.0 or later for rosterctl and the agent.
+# Run it in the project directory, or set COMPOSE_FILE. Requires jq.
 #   TIMEOUT    how long the new containers may take to become healthy (default: 2m)
 #   REPLICAS   how many containers to start (default: the number in the Compose file)
 set -euf -o pipefail

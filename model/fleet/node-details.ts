@@ -19,7 +19,7 @@ export interface NodeDetails {
   readonly checks: readonly CheckResult[];
   /** The node is listed under the service `consul`. */
   readonly isServer?: true | undefined;
-  /** The agent's `--datacenter`. Absent in records written before version 0.4.0. */
+  /** The agent's `--datacenter`. */
   readonly datacenter?: string | undefined;
   /** External nodes only, like `taggedAddresses`. */
   readonly id?: string | undefined;

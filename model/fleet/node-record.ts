@@ -68,7 +68,7 @@ export interface NodeRecord {
   readonly reads?: Readonly<Record<string, readonly string[]>> | undefined;
   readonly stale: readonly ReportedStaleness[];
   readonly holds: readonly ReportedHold[];
-  /** Absent if there are none, and in records written before version 0.4.0. */
+  /** Absent if there are none. */
   readonly problems?: readonly ReportedProblem[] | undefined;
   /** Agents only, excluding `exec`. */
   readonly details?: NodeDetails | undefined;

@@ -5,8 +5,8 @@ import type { NodeRecord, NodeRole, ReportedHold, ReportedStaleness } from './no
 import type { NodePart } from './records.ts';
 
 /**
- * `unknown` means that there is no evidence for either other state. Agents older than 0.3.0, `client.register` and
- * users without permission write no record.
+ * `unknown` means that there is no evidence for either other state. `client.register` and users without permission write
+ * no record.
  */
 export type NodeState = 'alive' | 'unreachable' | 'unknown';
 

@@ -50,12 +50,9 @@ export interface SavedCatalog {
   /** When the store last confirmed the catalog, in Unix milliseconds. */
   readonly confirmedMs: number;
   readonly lists: readonly SavedList[];
-  /**
-   * For each denied directory, the revision up to which the lists contain its records. Version 0.3.0 ignores this
-   * field.
-   */
+  /** For each denied directory, the revision up to which the lists contain its records. */
   readonly deniedDirectories?: Readonly<Record<string, number>>;
-  /** What a renderer knows about nodes, as saved by `KnownNodes`. Version 0.3.0 ignores this field. */
+  /** What a renderer knows about nodes, as saved by `KnownNodes`. */
   readonly nodes?: unknown;
 }
 

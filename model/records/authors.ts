@@ -2,8 +2,8 @@
 import { isReportKey } from './system-keys.ts';
 
 /**
- * Whether a client identifies itself as an agent or renderer, as both have since version 0.2.0. The store records the
- * result with each write, because a login or certificate overrides this name.
+ * Whether a client identifies itself as an agent or renderer. The store records the result with each write, because
+ * a login or certificate overrides this name.
  */
 export const isAgentClient = (clientName: string): boolean => /^(?:registrator|confd)@/.test(clientName);
 
@@ -17,6 +17,6 @@ export interface RecordedAuthor {
 }
 
 export function isUserChange(key: string, { name, claimed, automated }: RecordedAuthor): boolean {
-  // Version 0.2.0 members did not record `automated`, but kept the client's name while authentication was disabled.
+  // Stored history can lack `automated`, but has the client's name if authentication was disabled.
   return name !== '' && !automated && !(claimed && isAgentClient(name)) && !isReportKey(key);
 }

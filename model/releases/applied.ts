@@ -14,9 +14,7 @@ export const DEFAULT_APPLIED_PREFIX = `${RECORDS_PREFIX}default/`;
 export const formatAppliedPrefix = (name: string, prefix: ByteText): ByteText =>
   `${RECORDS_PREFIX}${encodeUtf8(name)}/${prefix}/`;
 
-/**
- * This key lists the deleted keys that `apply` once wrote. It is outside the record range that earlier versions read.
- */
+/** This key lists the deleted keys that `apply` once wrote. It is outside the range of the per-key records. */
 export const formatPrunedKey = (name: string, prefix: ByteText): ByteText =>
   formatAppliedPrefix(name, prefix).slice(0, -1);
 

@@ -1,6 +1,5 @@
 /**
- * The releases of a configuration that were replaced while their rollout was stopped. The list has its own key, because
- * older publishers would drop a new field from the configuration's record.
+ * The releases of a configuration that were replaced while their rollout was stopped. The list has its own key.
  */
 import type { ByteText } from '../byte-text.ts';
 import { isOneOf, parseObjectOrEmpty } from '../json.ts';

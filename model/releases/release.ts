@@ -46,7 +46,7 @@ export interface ReleaseRecord {
   readonly canary?: string;
   /** Whether the canary was promoted (`everyone`) or aborted (`back`). */
   readonly ended?: 'everyone' | 'back';
-  /** During a canary: the values that it replaces, with null for the keys that it adds. Absent before version 0.3.0. */
+  /** During a canary: the values that it replaces, with null for the keys that it adds. A stored canary can lack it. */
   readonly replaces?: Readonly<Record<string, ReleasedValue | null>>;
   /** All values of the configuration, by key relative to the prefix. */
   readonly values: Readonly<Record<string, ReleasedValue>>;

@@ -8,7 +8,7 @@ export const CONSUL_WEIGHT_MAX = 65_535;
 export interface ConsulDetails {
   /** The ID as registered, which is unique only per node. */
   readonly id: string;
-  /** The ID under which versions before 0.3.0 stored the instance, if it was different. */
+  /** Another ID of the same instance, under which stored overrides still apply. */
   readonly formerId?: string | undefined;
   /** Set if the registered address is a hostname. The instance's `ip` is the address that its agent resolved. */
   readonly hostname?: string | undefined;

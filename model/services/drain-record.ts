@@ -1,6 +1,6 @@
 /**
  * Records which commands have drained an instance, so that each `resume` undoes only its own drain, and so that the
- * instance's agent can tell when a drain has ended. The override cannot store this, because version 0.2.0 agents reject
+ * instance's agent can tell when a drain has ended. The override cannot store this, because agents reject
  * additional fields. The override alone decides whether a drain is in effect.
  */
 import { isString, parseObjectOrEmpty } from '../json.ts';

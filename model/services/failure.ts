@@ -31,7 +31,7 @@ export interface FailureRecord {
   readonly address: string;
   /** The instance's node: the agent's node ID, or a pod's Kubernetes node. */
   readonly agent: string;
-  /** The same as `agent`. Before 0.3.0, the operating system's host name. */
+  /** The same as `agent`. */
   readonly host: string;
   /** The service's `zone` attribute. */
   readonly zone?: string | undefined;

@@ -1,7 +1,7 @@
 import type { Instance } from './instance.ts';
 
 /**
- * Whether `other` is the store ID that this Consul registration had before version 0.3.0 or before its port changed.
+ * Whether `other` is this Consul registration's `formerId`, or the store ID that it had before its port changed.
  * Overrides stored under a former ID still apply.
  */
 export function isFormerId({ id, consul }: Pick<Instance, 'id' | 'consul'>, other: string): boolean {

@@ -53,7 +53,7 @@ export interface MarkerOrigin {
 }
 
 export interface HoldMarker extends MarkerContent, MarkerOrigin {
-  /** The node of an application, whose writer name does not include it. Added in 0.4.0. */
+  /** The node of an application, whose writer name does not include it. */
   readonly writerNode?: string | undefined;
 }
 

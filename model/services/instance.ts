@@ -31,7 +31,7 @@ export interface Instance {
   readonly name: string;
   /** Unique within the service. */
   readonly id: string;
-  /** The owner's node. Parsed from a default ID if the record omits it, as records before version 0.3.0 do. */
+  /** The owner's node. Parsed from a default ID if the record omits it. */
   readonly node?: string | undefined;
   /** IPv6 without brackets. */
   readonly ip: string;
@@ -51,7 +51,7 @@ export interface Instance {
   readonly addresses: Readonly<Record<string, string>>;
   /** The HTTP routes that the instance declares, such as `shop.example.com/api`. They may be invalid. */
   readonly routes?: readonly string[] | undefined;
-  /** The Docker or Podman ID of its container. Absent in records written before version 0.5.0. */
+  /** The Docker or Podman ID of its container, if it runs in one. */
   readonly container?: string | undefined;
   /** Present if the node has node-level checks. */
   readonly host?: HostHealth | undefined;

@@ -9,7 +9,7 @@ export const OVERRIDE_WEIGHT_MAX = 65_535;
 const STATES = ['draining', 'maintenance'] as const;
 export type OverrideState = (typeof STATES)[number];
 
-/** Do not add fields: version 0.2.0 agents ignore any override that contains an unknown field. */
+/** Do not add fields: agents ignore any override that contains an unknown field. */
 export interface Override {
   readonly state?: OverrideState | undefined;
   /** Replaces the `weight` attribute. */

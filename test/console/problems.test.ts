@@ -128,7 +128,7 @@ it('counts every failing service in the badge, even if it still has healthy inst
 it('reports an unreachable node first, with the services that lost instances', () => {
   populate(registered, { '/catalog/web/h1:web:80': instance() });
   populate(nodeRecords, {
-    '/_roster/nodes/h2/agent': { role: 'agent', version: '0.3.0', instances: 2, services: { web: 1, geo: 1 } },
+    '/_roster/nodes/h2/agent': { role: 'agent', version: '0.5.0', instances: 2, services: { web: 1, geo: 1 } },
   });
   expect(problems.value).toMatchObject([
     { level: 'bad', title: 'Node h2 is unreachable', why: expect.stringContaining('It had 2 instances.') },
@@ -162,7 +162,7 @@ it('reports a held service and a stale reader', () => {
     '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' }, writer: 'h2', writtenMs: 1 },
   });
   populate(nodeRecords, {
-    '/_roster/nodes/lb-1/renderer': { role: 'renderer', version: '0.3.0', holds, stale },
+    '/_roster/nodes/lb-1/renderer': { role: 'renderer', version: '0.5.0', holds, stale },
     '/_roster/nodes/lb-1/renderer/alive': '',
   });
   expect(problems.value).toMatchObject([

@@ -69,7 +69,7 @@ const PRINTED_CONSUL_FIELDS = [
   'Weights',
 ];
 
-/** Readers of the JSON from version 0.3.0 depend on these. */
+/** The output of `toJSON` includes these, so removing one would change users' files. */
 const PRINTED_ROSTER_FIELDS = ['IP', 'Protocol', 'Endpoint', 'Weight', 'Zone', 'Attrs', 'State', 'Held'];
 const PRINTED_DIALECT_FIELDS = [...PRINTED_CONSUL_FIELDS, ...PRINTED_ROSTER_FIELDS];
 

@@ -20,7 +20,7 @@ export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
     ...(state === 'unreachable'
       ? [t('If it was removed on purpose, run rosterctl node forget {name}.', { name: shell`${[name]}` })]
       : []),
-    ...(state === 'unknown' ? [t('No readable node record. Versions before 0.3.0 write none.')] : []),
+    ...(state === 'unknown' ? [t('No readable node record.')] : []),
     ...stale.map(describeStaleness),
     ...findNodeProblems(node).map(({ subject, reason }) => escapeInvisible(`${subject}: ${reason}.`)),
     ...(holds.length === 0

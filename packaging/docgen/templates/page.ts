@@ -60,7 +60,7 @@ startup.`;
 const NODES = `Go templates see the same nodes as the agent's Consul API. The renderer watches \`/_roster/nodes/\` once a template reads a
 node, a check or the datacenter.
 
-- The datacenter is the \`--datacenter\` that the agents report, from version 0.4.0. Any other name outranks \`dc1\`, and is
+- The datacenter is the \`--datacenter\` that the agents report. Any other name outranks \`dc1\`, and is
   remembered while the agents are down. \`@dc1\` always works, and an unknown name fails the render, except in key functions, where it is part of the key.
 - If a node's record disappears, its details are kept for 5 minutes, and for as long as one of its instances is held.
 - A node without a record has no metadata, and has the address of its first instance. \`service\` considers only the instances of

@@ -89,11 +89,11 @@ it.for(['renderer', 'exec', 'backup'] as const)(
 );
 
 it.for(['renderer', 'exec', 'backup'] as const)(
-  'keeps the %s credentials of containers that enrolled in one state directory under 0.4.0',
+  'keeps the %s credentials of containers that enrolled in one state directory without saving a name',
   async (program) => {
     const options = { program, stateDir: path(`shared-${program}`) };
     const names = ['left', 'right'];
-    // Version 0.4.0 always passed the hostname, and saved no name.
+    // With an explicit node name, no name is saved.
     for (const name of names) expect(await startHost(name, options).identify()).toContain(`${name}/`);
     for (const name of names) {
       rename(name);

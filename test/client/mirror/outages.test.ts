@@ -118,7 +118,7 @@ describe('every long-running reader', () => {
       await end();
     }
 
-    // As in version 0.2.0, an application's watch fails when the server rejects it.
+    // An application's watch fails when the server rejects it.
     const hasEnded = cause === 'rejected';
     if (hasEnded) expect(await readers.watching).toMatchObject({ kind: 'refused' });
     const filterRunning = (names: string[]) => names.filter((name) => name !== 'watch' || !hasEnded);

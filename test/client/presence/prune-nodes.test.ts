@@ -25,7 +25,7 @@ async function setUp() {
   });
   async function addRecord(node: string, process: string, fields: Partial<NodeRecord> = {}): Promise<string> {
     const key = formatNodeKey({ node, process, isLiveness: false });
-    const record = { version: '0.3.0', instances: 0, services: {}, uses: [], stale: [], holds: [] };
+    const record = { version: '0.5.0', instances: 0, services: {}, uses: [], stale: [], holds: [] };
     const { ID: lease } = await client.leaseGrant(3_600);
     await client.put(key, serializeNodeRecord({ role: 'agent', ...record, ...fields }), { lease });
     return key;

@@ -146,7 +146,7 @@ describe('a rollback', () => {
     expect(fixture.reloads.map((event) => event.ok)).toEqual([true, false, true]);
   });
 
-  it('does not restore a file left behind by version 0.1.0', async () => {
+  it('does not restore a leftover file for which no reload is pending', async () => {
     await fixture.put({ '/app/a': 'bad' });
     await fixture.writeTemplate('x', '{{getv "/app/a"}}');
     await defineResource('reload_cmd = "grep -q good OUT/x"');

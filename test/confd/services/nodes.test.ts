@@ -18,7 +18,7 @@ const INSTANCE = JSON.stringify({ ip: '10.0.5.1', port: 80, node: 'h1' });
 const formatRecord = (details: object = {}, instances = 1): string =>
   JSON.stringify({
     role: 'agent',
-    version: '0.4.0',
+    version: '0.5.0',
     instances,
     details: { address: '10.0.0.1', meta: { rack: 'r1' }, datacenter: 'eu', ...details },
   });

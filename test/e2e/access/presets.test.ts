@@ -196,7 +196,7 @@ describe('user add --preset', () => {
       await runOk(`user add wide${i}:pw --preset ${flags}`);
       await runOk('get --prefix /_roster/renderers/', `wide${i}`);
     }
-    // docs/reference/older-versions.md recommends these commands to narrow the permissions of 0.3.0's users.
+    // These commands narrow the permissions again.
     await runOk('role revoke-permission --prefix roster:viewer:wide0 /_roster/renderers/');
     await runOk('role grant-permission --prefix roster:renderer:wide1 write /_roster/renderers/');
     for (const user of ['wide0', 'wide1']) expect((await ctl('get /_roster/renderers/a/b', user)).code).toBe(1);

@@ -274,5 +274,5 @@ it('resolves dotted names the same way in both template languages, and warns onc
     });
     expect([deployment.read('go'), deployment.read('hbs')]).toEqual(['a 12', 'a ...']);
     await eventually('the warning', () => renderer.warnings.length > 0);
-    expect(renderer.warnings).toEqual([expect.stringContaining('upgrade their agents')]);
+    expect(renderer.warnings).toEqual([expect.stringContaining('with the json layout')]);
   }));

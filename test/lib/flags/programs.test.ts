@@ -141,7 +141,7 @@ describe('the renderer', () => {
     expect(await readRendererSettings([], variables)).toMatchObject({ clientInsecure: true, forceTls: false });
   });
 
-  it('accepts a client key without a certificate, as version 0.2.0 does', async () => {
+  it('accepts a client key without a certificate, as confd does', async () => {
     const warnings: string[] = [];
     const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
     const settings = await readRendererSettings([], { ETCDCTL_KEY: 'key.pem' });

@@ -9,7 +9,7 @@ export type Keys = Record<string, string>;
 
 export const EMPTY_RECORD: NodeRecord = {
   role: 'agent',
-  version: '0.3.0',
+  version: '0.5.0',
   instances: 0,
   services: {},
   uses: [],

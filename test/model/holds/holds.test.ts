@@ -541,7 +541,7 @@ describe('a saved catalog', () => {
     [{ phase: 'removed', isListed: false, isReserve: true }, 'recentReserve'],
     [{ phase: 'reserved', isListed: true, isReserve: true }, 'agedReserve'],
     [{ phase: 'held', isListed: false }, 'held'],
-  ])('reads and writes %j for state %s, matching version 0.3.0', (fields, kind) => {
+  ])('reads and writes %j for state %s', (fields, kind) => {
     const text = JSON.stringify(toSavedCatalog(new Reader('a').expire('a').state, 9, 1));
     const saved = JSON.parse(text, (key, value) => (key === 'absence' ? { sinceMs: 5, ...fields } : value));
     const { state, now } = new Reader();

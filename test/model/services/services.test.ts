@@ -26,7 +26,7 @@ it('accepts the addresses that net.isIP accepts, except those with a zone', () =
   );
 });
 
-it('accepts exactly the overrides that version 0.2.0 agents apply', () => {
+it('accepts exactly the overrides that released agents apply', () => {
   const released = z.strictObject({
     state: z.enum(['draining', 'maintenance']).optional(),
     weight: z.int().min(0).max(65_535).optional(),
