@@ -235,8 +235,7 @@ describe.skipIf(changesHost)('roster init renderer --proxy', () => {
     ['belongs to another proxy', formatPlainResource('caddy')],
     ['cannot take the settings', 'template = { src = "routes.tmpl", dest = "/etc/nginx/routes.conf" }\n'],
   ])('replaces a resource that %s only with --force', async (_, text) => {
-    const { init, check, read, write, readFiles, writePlainFiles } = createFixture();
-    writePlainFiles('nginx');
+    const { init, check, read, write, readFiles } = createFixture();
     write(RESOURCE, text);
     const before = readFiles();
     await expect(init('renderer --proxy nginx')).rejects.toThrow(/--force.*routes\.toml|routes\.toml.*--force/s);

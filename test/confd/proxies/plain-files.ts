@@ -7,6 +7,12 @@ const DESTINATIONS: Record<ProxyName, string> = {
   caddy: '/etc/caddy/Caddyfile',
 };
 
+const RELOAD_FIELDS: Record<ProxyName, string> = {
+  nginx: 'reload_pid_file = "/run/nginx.pid"\nconfirm_reload = "nginx"',
+  haproxy: 'reload_cmd = "systemctl reload haproxy"',
+  caddy: 'reload_cmd = "systemctl reload caddy"',
+};
+
 const LISTENERS: Record<ProxyName, string> = {
   nginx: 'listen 8080;\nlisten 8443 ssl;',
   haproxy: 'bind :8080\nbind :8443 ssl',
@@ -14,7 +20,7 @@ const LISTENERS: Record<ProxyName, string> = {
 };
 
 export const formatPlainResource = (proxy: ProxyName): string =>
-  `reload_cmd = "true"\n\n[template]\nsrc = "routes.tmpl"\ndest = "${DESTINATIONS[proxy]}"\n`;
+  `${RELOAD_FIELDS[proxy]}\n\n[template]\nsrc = "routes.tmpl"\ndest = "${DESTINATIONS[proxy]}"\n`;
 
 /** Has only what identifies the copy and its ports, 8080 and 8443. */
 export const formatUnmarkedCopy = (proxy: ProxyName): string =>

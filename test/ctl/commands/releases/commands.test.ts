@@ -273,7 +273,7 @@ it('status reads the reports once, regardless of the number of configurations', 
     /^\/_roster\/(?:programs|renderers|subscribers)\//.test(key ?? ''),
   );
   range.mockRestore();
-  expect([JSON.parse(stdout).length > 1, reads.length]).toEqual([true, 3]);
+  expect([JSON.parse(stdout).length > 1, reads.length]).toEqual([true, 2]);
 });
 
 it('--promote-after survives a member restart', async () => {

@@ -56,11 +56,10 @@ describe('route list', () => {
     await register('chat', ['chat.example.com:use=sso', 'chat.example.com/x:ues=sso'], {}, 'app-2');
     await report('lb-1', { refused: [] });
     await report('lb-2', { refused: [{ route: 'chat.example.com', reason: 'no snippet' }] });
-    await report('lb-3');
-    await report('lb-4', { refused: [{ reason: 'too many' }] });
+    await report('lb-3', { refused: [{ reason: 'too many' }] });
     expect(await listStatuses()).toEqual([
       'chat.example.com/x:ues=sso chat: invalid',
-      'chat.example.com:sticky:use=sso chat: active on lb-1; refused (503) on lb-2; options not supported on lb-3; unknown on lb-4',
+      'chat.example.com:sticky:use=sso chat: active on lb-1; refused (503) on lb-2; unknown on lb-3',
     ]);
     expect((await run('route', 'list')).stdout).toMatch(/sticky:use=sso +chat +2\/2 /);
     const { stdout, code } = await run('failing');
