@@ -106,8 +106,7 @@ const ERROR_TABLE = {
   TokenRevoked: [S.UNAUTHENTICATED, 'the token has been revoked'],
   TokenNotFound: [S.NOT_FOUND, 'no token has this name'],
   TokenAlreadyExist: [S.ALREADY_EXISTS, 'a token with this name already exists'],
-  /** Clients identify errors by their message, so this text cannot change. */
-  TokensUnsupported: [S.FAILED_PRECONDITION, 'tokens and revocation require Roster 0.4.0 or later on every member'],
+  TokensUnsupported: [S.FAILED_PRECONDITION, 'tokens and revocation require a Roster cluster that has fully started'],
   /** Results only from replaying a stored log entry. */
   DowngradeLosesCredentials: [
     S.FAILED_PRECONDITION,

@@ -29,7 +29,7 @@ export interface IssuedToken {
   readonly credential: Credential;
 }
 
-/** Every call rejects with TokensUnsupported if the store is etcd or an older Roster. */
+/** Every call rejects with TokensUnsupported if the store is etcd. */
 export class CredentialCalls {
   readonly #client: Pick<Client, 'call'>;
 

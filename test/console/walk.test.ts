@@ -252,13 +252,7 @@ describe.skipIf(chromiumPath === undefined)('the console in Chromium', () => {
   it('escapes HTML in keys, values and names', async () => {
     // The overview holds back new rows while the pointer is over the list.
     await page.mouse.move(5, 5);
-    for (const hash of [
-      'overview/changes',
-      `keys/${encodeURIComponent(XSS_PAYLOAD)}`,
-      'services',
-      'files',
-      'watch',
-    ]) {
+    for (const hash of ['overview/changes', `keys/${encodeURIComponent(XSS_PAYLOAD)}`, 'services', 'files', 'watch']) {
       await open(hash);
       await putUntilVisible(XSS_PAYLOAD, XSS_PAYLOAD, page.getByText(XSS_PAYLOAD).or(page.getByTitle(XSS_PAYLOAD)));
     }

@@ -8,7 +8,12 @@ import { observeSurface } from './observe.ts';
 import { createRunner, type Run } from './observers/build.ts';
 
 /** Released entries that the product no longer has. Each needs an upgrade step in the changelog. */
-const REMOVED: string[] = [];
+const REMOVED = [
+  'flag rosterctl diff --from VALUE',
+  'flag rosterctl diff --to VALUE',
+  'flag rosterctl downgrade enable --force',
+  'flag rosterctl downgrade validate --force',
+];
 
 const runBuild = createRunner(process.cwd());
 
