@@ -74,7 +74,7 @@ describe('a console login', () => {
   it('is rejected for a wrong password, an invalid body or a cross-site request', async () => {
     const browser = await openBrowser();
     expect((await browser.login('root', 'wrong')).json).toMatchObject({
-      message: AUTH_FAILED,
+      error: AUTH_FAILED,
     });
     expect((await browser.open()).json).toMatchObject({ user: null });
     for (const body of ['', '[]', 'null', '{"name":1}', '{"name":"root"}', `{"name":"${'x'.repeat(5000)}"}`]) {
