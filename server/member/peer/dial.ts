@@ -13,6 +13,7 @@ import {
   buildHandshakeHeaders,
   type ExclusionReason,
   formatRejection,
+  HANDOVER_HEADER,
   type HandshakeInfo,
   LANE_PATHS,
   type Lane,
@@ -31,6 +32,8 @@ export interface DialedConnection {
   readonly socket: WebSocket;
   /** The underlying socket. */
   readonly raw: Socket;
+  /** The tickets that the member has handed over (tickets.ts). */
+  readonly handover: string | undefined;
 }
 
 export interface DialFailure {
@@ -98,7 +101,9 @@ export function dial(
     return cancel;
   }
   socket.on('error', (error) => fail(describeDialError(error)));
-  socket.once('upgrade', ({ socket: raw }) => socket!.once('open', () => settle({ socket: socket!, raw })));
+  socket.once('upgrade', ({ socket: raw, headers }) =>
+    socket!.once('open', () => settle({ socket: socket!, raw, handover: headers[HANDOVER_HEADER]?.toString() })),
+  );
   socket.once('unexpected-response', (_request, response: IncomingMessage) => {
     const { statusCode, headers } = response;
     readText(response, limits.refusalBytesMax, (text) => {

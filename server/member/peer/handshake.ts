@@ -37,6 +37,12 @@ const ORIGIN_HEADER = 'x-roster-origin';
  */
 const FOREIGN_HEADER = 'x-roster-foreign-member';
 
+/** See admission.ts. */
+const TOKEN_HEADER = 'x-roster-peer-token';
+const TICKET_HEADER = 'x-roster-peer-ticket';
+/** Sent with a 101, and holds the tickets for the dialing member. */
+export const HANDOVER_HEADER = 'x-roster-peer-tickets';
+
 const CLUSTER_ID_MISMATCH = 'cluster id mismatch';
 const MISMATCH_REMEDY =
   "If one of the two members is new, stop it, delete its data directory, and restart it with the cluster's --initial-cluster (plus --initial-cluster-state existing if it was added with member add)";
@@ -55,6 +61,8 @@ export interface HandshakeInfo {
   readonly peerUrls: readonly string[];
   /** See Membership.origin; undefined for a member without state. */
   readonly origin: string | undefined;
+  /** The headers that prove the member's identity. */
+  readonly credentials?: Readonly<Record<string, string>>;
 }
 
 const EMPTY_HANDSHAKE_INFO: HandshakeInfo = { peerUrls: [], origin: undefined };
@@ -63,10 +71,11 @@ const EMPTY_HANDSHAKE_INFO: HandshakeInfo = { peerUrls: [], origin: undefined };
 export function buildHandshakeHeaders(
   identity: Identity,
   to: bigint,
-  { peerUrls, origin }: HandshakeInfo = EMPTY_HANDSHAKE_INFO,
+  { peerUrls, origin, credentials }: HandshakeInfo = EMPTY_HANDSHAKE_INFO,
 ): Record<string, string> {
   const announced = peerUrls.filter(isAnnounceable).slice(0, ANNOUNCED_URLS_MAX);
   return {
+    ...credentials,
     [CLUSTER_ID_HEADER]: formatHexId(identity.clusterId),
     [FROM_HEADER]: formatHexId(identity.memberId),
     [TO_HEADER]: formatHexId(to),
@@ -74,6 +83,26 @@ export function buildHandshakeHeaders(
     ...(announced.length === 0 ? {} : { [PEER_URLS_HEADER]: announced.join() }),
     ...(origin === undefined ? {} : { [ORIGIN_HEADER]: `o${origin}` }),
   };
+}
+
+/** What a caller claims about itself. */
+export interface Credentials {
+  readonly from: bigint | undefined;
+  readonly token: string | undefined;
+  readonly ticket: string | undefined;
+}
+
+export function buildCredentialHeaders({ from, token, ticket }: Credentials): Record<string, string> {
+  return {
+    ...(from !== undefined && { [FROM_HEADER]: formatHexId(from) }),
+    ...(token !== undefined && { [TOKEN_HEADER]: token }),
+    ...(ticket !== undefined && { [TICKET_HEADER]: ticket }),
+  };
+}
+
+export function parseCredentials(headers: IncomingHttpHeaders): Credentials {
+  const [token, ticket] = [headers[TOKEN_HEADER]?.toString(), headers[TICKET_HEADER]?.toString()];
+  return { from: parseHexId(headers[FROM_HEADER]), token, ticket };
 }
 
 /** Unix sockets are never announced, so that a peer cannot trick a member into opening an arbitrary path. */
@@ -168,6 +197,11 @@ export function checkHandshake(
 
 export function formatRemovedMessage(id: bigint): string {
   return `member ${formatHexId(id)} has been removed from the cluster`;
+}
+
+export function formatUnconfirmedMessage(id: bigint): string {
+  const member = formatHexId(id);
+  return `the caller could not be confirmed as member ${member} at that member's registered peer URL. Check that the other members can reach that URL; if the member has moved, run rosterctl member update ${member} --peer-urls=URL`;
 }
 
 function formatForeignMessage(id: bigint): string {

@@ -61,6 +61,9 @@ export interface PeerLimits {
    * behind.
    */
   readonly strangersMax: number;
+  /** Timeout for each request that confirms a caller, and the number of callers that are confirmed at a time. */
+  readonly callbackTimeoutMs: number;
+  readonly callbacksMax: number;
   /** Timeout from the first byte of an HTTP request to the last. */
   readonly requestTimeoutMs: number;
   readonly requestCheckIntervalMs: number;
@@ -110,6 +113,8 @@ export const PEER_DEFAULTS: PeerLimits = Object.freeze({
 
   connectionsMax: 1000,
   strangersMax: 32,
+  callbackTimeoutMs: 2000,
+  callbacksMax: 64,
   requestTimeoutMs: 10_000,
   requestCheckIntervalMs: 2000,
   tlsHandshakeTimeoutMs: 10_000,

@@ -1,13 +1,18 @@
-/** The HTTP endpoints served on a member's peer URLs, matching etcd's: members, version, health and hash. */
-import { Hono } from 'hono';
+/**
+ * The HTTP endpoints on a member's peer URLs. The member list, version and health are public, as in etcd, because a new
+ * member needs them before it has an identity.
+ */
+import { Hono, type MiddlewareHandler } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import type { RejectedHost } from '../../../core/wire/credentials.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Versions } from '../../config/version.ts';
+import type { Admission } from './admission.ts';
 import { CLUSTER_ID_HEADER, formatHexId, LANE_PATHS } from './handshake.ts';
 
 export interface PeerHandlers {
+  readonly admission: Pick<Admission, 'admit' | 'confirms'>;
   /** The cluster members as known to this member. */
   readonly members: () => readonly Member[];
   readonly version: () => Versions;
@@ -58,7 +63,14 @@ export function createPeerApp(identity: Identity, handlers: PeerHandlers, onBug:
     const reason = await handlers.health();
     return c.json({ health: String(reason === ''), reason }, reason === '' ? 200 : 503);
   });
-  app.get('/members/hashkv', async (c) => {
+  app.get('/members/confirm', (c) =>
+    handlers.admission.confirms(c.req.header())
+      ? c.text(`${formatHexId(identity.memberId)}\n`)
+      : c.text('this member did not send that token\n', 403),
+  );
+  const membersOnly: MiddlewareHandler = async (c, next) =>
+    (await handlers.admission.admit(c.req.header())) ? next() : c.text('only members may use this path\n', 403);
+  app.get('/members/hashkv', membersOnly, async (c) => {
     const revision = Number(c.req.query('revision') ?? '0');
     if (handlers.hashKv === undefined || !Number.isSafeInteger(revision)) return c.text('Not Found\n', 404);
     try {
@@ -68,10 +80,10 @@ export function createPeerApp(identity: Identity, handlers: PeerHandlers, onBug:
       throw error;
     }
   });
-  app.get('/members/status', (c) =>
+  app.get('/members/status', membersOnly, (c) =>
     handlers.status === undefined ? c.text('Not Found\n', 404) : c.json(handlers.status()),
   );
-  for (const path of ['/version', '/members', '/health', '/members/hashkv', '/members/status']) {
+  for (const path of ['/version', '/members', '/health', '/members/confirm', '/members/hashkv', '/members/status']) {
     app.all(path, (c) => c.text('Method Not Allowed\n', 405, { Allow: 'GET' }));
   }
   for (const path of Object.values(LANE_PATHS)) {

@@ -18,6 +18,7 @@ export interface PeerRequestOptions {
   /** Per-URL timeout, from connecting to the end of the response. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 /** The cluster membership as reported by one member. */
@@ -93,6 +94,11 @@ export async function fetchStatus(urls: readonly string[], options: PeerRequestO
   return fetchFromAny(urls, '/members/status', options, ({ body }) => statusSchema.parse(JSON.parse(body)));
 }
 
+/** Resolves with the ID of the member at the first peer URL that confirms the token in `options.headers`. */
+export function fetchConfirmation(urls: readonly string[], options: PeerRequestOptions): Promise<bigint | undefined> {
+  return fetchFromAny(urls, '/members/confirm', options, ({ body }) => parseHexId(body.trim()));
+}
+
 /** Loaded on demand, so that a single-member cluster starts without loading the schema library. */
 const loadSchemas = () => import('./peer-schemas.ts');
 
@@ -125,7 +131,7 @@ function sendRequest(
   { url, socketPath }: ReturnType<typeof resolveRequestTarget>,
   options: PeerRequestOptions,
 ): Promise<PeerResponse> {
-  const { tls, timeoutMs, signal } = options;
+  const { tls, timeoutMs, signal, headers } = options;
   const secure = url.protocol === 'https:';
   const timeout = AbortSignal.timeout(timeoutMs);
   return new Promise((resolve, reject) => {
@@ -136,6 +142,7 @@ function sendRequest(
       // Use a new connection for each request, without keep-alive.
       agent: false,
       socketPath,
+      headers,
       signal: signal === undefined ? timeout : AbortSignal.any([timeout, signal]),
       ...(secure ? dialOptions(tls) : {}),
     });

@@ -24,6 +24,7 @@ export interface LinkOptions {
   readonly lane: Lane;
   /** Returns the information that this member currently announces. */
   readonly getHandshakeInfo: () => HandshakeInfo;
+  readonly onHandover: (handover: string) => void;
   /** Called when messages have been or will be lost. Never called synchronously from `send`. */
   readonly onLoss: () => void;
   /** Called when the peer reports that this member must stop. */
@@ -202,7 +203,8 @@ export class PeerLink {
     if (failure.exclusionReason !== undefined) onExcluded(failure.exclusionReason);
   }
 
-  #onOpen({ socket, raw }: DialedConnection): void {
+  #onOpen({ socket, raw, handover }: DialedConnection): void {
+    if (handover !== undefined) this.#options.onHandover(handover);
     this.#socket = socket;
     this.#rawSocket = raw;
     this.#openedAtMs = performance.now();

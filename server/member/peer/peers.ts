@@ -2,6 +2,7 @@
  * This member's peer transport: accepts connections from other members, dials them, and tracks membership changes.
  * Message contents are handled by the node.
  */
+import { join } from 'node:path';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
 import type { SendUrgency, Transport } from '../../../core/node/deps.ts';
@@ -11,16 +12,20 @@ import type { Identity } from '../../config/identity.ts';
 import type { Logger } from '../../config/log.ts';
 import { DEFAULT_PEER_URL, type ServeFlags } from '../../config/serve-flags.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
-import { AddressBook } from './address-book.ts';
+import { AddressBook, type PeerAddress } from './address-book.ts';
+import { Admission } from './admission.ts';
 import { PEER_DEFAULTS } from './limits.ts';
+import { TICKETS_FILE, Tickets } from './tickets.ts';
 import type { KeysHash, MemberStatus, PeerHandlers } from './peer-app.ts';
-import { fetchHash, fetchStatus, fetchVersion } from './peer-client.ts';
+import { fetchHash, fetchStatus, fetchVersion, type PeerRequestOptions } from './peer-client.ts';
 import type { MemberVersion } from './peer-schemas.ts';
 import { findRelocatedPeers } from './relocation.ts';
 import { PeerServer } from './server.ts';
 import { PeerTransport, type SentCounters } from './transport.ts';
 
-export interface PeersOptions extends PeerHandlers {
+export interface PeersOptions extends Omit<PeerHandlers, 'admission'> {
+  /** The data directory, or undefined if the member keeps its data in memory. */
+  readonly directory: string | undefined;
   readonly flags: ServeFlags;
   /** For https:// URLs. */
   readonly tls: Tls | undefined;
@@ -41,21 +46,38 @@ export class Peers implements Transport {
   readonly #tls: Tls | undefined;
   readonly #transport: PeerTransport;
   readonly #server: PeerServer;
+  readonly #tickets: Tickets;
+  readonly #admission: Admission;
   readonly #addresses: AddressBook;
   readonly #relocatedPeers: ReadonlyMap<string, readonly string[]>;
   readonly #ticker: NodeJS.Timeout;
 
   constructor(options: PeersOptions) {
-    const { identity, machine, node, log, members, version, health, hashKv, status } = options;
+    const { directory, identity, machine, node, log, members, version, health, hashKv, status } = options;
     this.#options = options;
     this.#tls = options.tls;
     this.#addresses = new AddressBook(identity.memberId, PEER_DEFAULTS.strangersMax);
     this.#relocatedPeers = findRelocatedPeers(machine.membership.member(identity.memberId), options.flags);
+    this.#tickets = new Tickets(directory === undefined ? undefined : join(directory, TICKETS_FILE), log);
+    const admission = new Admission({
+      identity,
+      tickets: this.#tickets,
+      tls: this.#tls,
+      limits: PEER_DEFAULTS,
+      members: () => this.#configuredAddresses,
+      isRemoved: (id) => machine.membership.isRemoved(id),
+    });
+    this.#admission = admission;
     this.#transport = new PeerTransport({
       identity,
       tls: this.#tls,
       log,
-      getHandshakeInfo: () => ({ peerUrls: this.#ownUrls, origin: this.#origin }),
+      getHandshakeInfo: (to) => ({
+        peerUrls: this.#ownUrls,
+        origin: this.#origin,
+        credentials: admission.buildHeaders(to),
+      }),
+      onHandover: (from, handover) => this.#tickets.receive(from, handover),
       hasLiveLeader: () => node.hasLiveLeader,
       onForeign: () => options.onForeign(),
       onUnreachable: (id) => node.reportUnreachable(id),
@@ -74,6 +96,7 @@ export class Peers implements Transport {
       onAddress: (id, urls) => {
         if (this.#addresses.recordAnnouncement(id, urls, performance.now())) this.#connect();
       },
+      admission,
       members,
       version,
       health,
@@ -128,12 +151,12 @@ export class Peers implements Transport {
 
   /** Returns the hash of the keys at `revision` from the member at `peerUrl`. */
   hash(peerUrl: string, revision: number, timeoutMs: number): Promise<KeysHash> {
-    return fetchHash([peerUrl], revision, { tls: this.#tls, timeoutMs });
+    return fetchHash([peerUrl], revision, this.#asMember([peerUrl], timeoutMs));
   }
 
   /** Returns the status of the member at `peerUrls`. */
   status(peerUrls: readonly string[], timeoutMs: number): Promise<MemberStatus> {
-    return fetchStatus(peerUrls, { tls: this.#tls, timeoutMs });
+    return fetchStatus(peerUrls, this.#asMember(peerUrls, timeoutMs));
   }
 
   sent(): ReadonlyMap<bigint, SentCounters> {
@@ -146,18 +169,26 @@ export class Peers implements Transport {
 
   async close(): Promise<void> {
     clearInterval(this.#ticker);
+    this.#admission.close();
     await Promise.all([this.#transport.close(), this.#server.close()]);
+  }
+
+  #asMember(peerUrls: readonly string[], timeoutMs: number): PeerRequestOptions {
+    const to = this.#configuredAddresses.find((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
+    return { tls: this.#tls, timeoutMs, headers: to ? this.#admission.buildHeaders(to.id) : {} };
+  }
+
+  get #configuredAddresses(): PeerAddress[] {
+    return this.#options.machine.membership.members.map(({ ID, name, peerURLs }) => ({
+      id: ID,
+      peerUrls: [...peerURLs, ...(this.#relocatedPeers.get(name) ?? [])],
+    }));
   }
 
   #syncMembership(): void {
     const { members, removed } = this.#options.machine.membership;
-    this.#addresses.setMembers(
-      members.map(({ ID, name, peerURLs }) => ({
-        id: ID,
-        peerUrls: [...peerURLs, ...(this.#relocatedPeers.get(name) ?? [])],
-      })),
-      removed,
-    );
+    this.#tickets.forget(removed);
+    this.#addresses.setMembers(this.#configuredAddresses, removed);
     this.#connect();
     this.#server.setMembers(
       members.map(({ ID }) => ID),

@@ -17,6 +17,8 @@ import {
   checkHandshake,
   formatHexId,
   formatRemovedMessage,
+  formatUnconfirmedMessage,
+  HANDOVER_HEADER,
   type RejectedHandshake,
 } from './handshake.ts';
 import { CloseCode, IncomingConnection, type ReceivedCounters } from './incoming.ts';
@@ -57,6 +59,7 @@ export class PeerServer {
   readonly #connections = new Map<string, IncomingConnection>();
   readonly #counters = new Map<bigint, ReceivedCounters>();
   readonly #removedIds = new Set<bigint>();
+  readonly #handovers = new WeakMap<IncomingMessage, string>();
   #members: ReadonlySet<bigint> = new Set();
   #ticker: NodeJS.Timeout | undefined;
   #closePromise: Promise<void> | undefined;
@@ -69,6 +72,10 @@ export class PeerServer {
       clientTracking: false,
       perMessageDeflate: false,
       maxPayload: this.#limits.messageBytesMax,
+    });
+    this.#webSocketServer.on('headers', (headers, request) => {
+      const handover = this.#handovers.get(request);
+      if (handover !== undefined) headers.push(`${HANDOVER_HEADER}: ${handover}`);
     });
   }
 
@@ -97,7 +104,9 @@ export class PeerServer {
         onRequest: (request, response) => {
           void handle(request, response);
         },
-        onUpgrade: (request, socket, head) => this.#upgrade(request, socket, head),
+        onUpgrade: (request, socket, head) => {
+          void this.#upgrade(request, socket, head);
+        },
       });
       this.#listeners.push(listener);
       return { url, server: listener.server, serves: 'peers' };
@@ -112,13 +121,18 @@ export class PeerServer {
    * is notified of its removal, so mere absence from `members` does not count as removal.
    */
   setMembers(members: Iterable<bigint>, removed: Iterable<bigint>): void {
+    const previous = this.#members;
     this.#members = new Set(members);
+    const hasChanged = previous.size !== this.#members.size || [...previous].some((id) => !this.#members.has(id));
     for (const id of removed) this.#removedIds.add(id);
     for (const id of this.#counters.keys()) this.#pruneUnknownPeer(id);
     for (const connection of this.#connections.values()) {
       // The peer will redial and be rejected for the same reason.
       if (this.#removedIds.has(connection.from))
         connection.end(CloseCode.REMOVED, formatRemovedMessage(connection.from));
+      // It was admitted on the word of a member that may be gone now.
+      else if (hasChanged && !previous.has(connection.from))
+        connection.end(CloseCode.GOING_AWAY, 'the membership has changed; reconnect');
     }
   }
 
@@ -150,8 +164,10 @@ export class PeerServer {
     clearInterval(this.#ticker);
   }
 
-  #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    const result = this.#checkHandshake(request);
+  async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
+    // The HTTP server has stopped listening for this socket's errors.
+    socket.on('error', () => socket.destroy());
+    const result = await this.#admit(request);
     if (!('from' in result)) {
       rejectUpgrade(socket, result);
       const { status, text } = result;
@@ -172,6 +188,16 @@ export class PeerServer {
       });
       this.#add(connection);
     });
+  }
+
+  async #admit(request: IncomingMessage): Promise<AcceptedHandshake | RejectedHandshake> {
+    const claim = this.#checkHandshake(request);
+    if (!('from' in claim)) return claim;
+    const admitted = await this.#options.admission.admit(request.headers);
+    if (admitted === undefined) return { status: 403, text: formatUnconfirmedMessage(claim.from) };
+    if (admitted.handover !== undefined) this.#handovers.set(request, admitted.handover);
+    // The membership may have changed during a callback.
+    return this.#checkHandshake(request);
   }
 
   #checkHandshake(request: IncomingMessage): AcceptedHandshake | RejectedHandshake {
@@ -208,7 +234,7 @@ export class PeerServer {
     });
   }
 
-  /** Anyone can make up an ID, so an unknown member's counters are dropped when it disconnects. */
+  /** An unknown member may never become known, so its counters are dropped when it disconnects. */
   #pruneUnknownPeer(id: bigint): void {
     if (this.#members.has(id)) return;
     if ([...this.#connections.values()].every(({ from }) => from !== id)) this.#counters.delete(id);

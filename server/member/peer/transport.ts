@@ -21,8 +21,10 @@ export interface PeerTransportOptions {
   /** For https:// URLs. */
   readonly tls?: Tls | undefined;
   readonly log: Logger;
-  /** Returns the information that this member announces when it dials a peer. */
-  readonly getHandshakeInfo?: () => HandshakeInfo;
+  /** Returns the information that this member announces when it dials member `to`. */
+  readonly getHandshakeInfo?: (to: bigint) => HandshakeInfo;
+  /** Called with the tickets that a member hands over when it admits this one. */
+  readonly onHandover?: (from: bigint, handover: string) => void;
   /**
    * Called when messages to the member have been or will be lost, so Raft should probe it. Called at most once per
    * connection per event loop turn, and never synchronously from `send`. Not called for snapshot data, because the
@@ -162,6 +164,7 @@ export class PeerTransport implements Transport {
       tls,
       log,
       onUnreachable,
+      onHandover,
       getHandshakeInfo = () => ({ peerUrls: [], origin: undefined }),
     } = this.#options;
     const link = (lane: Lane) => {
@@ -175,7 +178,8 @@ export class PeerTransport implements Transport {
           log,
           to,
           lane,
-          getHandshakeInfo,
+          getHandshakeInfo: () => getHandshakeInfo(to),
+          onHandover: (handover) => onHandover?.(to, handover),
           onLoss,
           onExcluded: onVerdict,
         },

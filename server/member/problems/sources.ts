@@ -3,7 +3,6 @@ import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../config/log.ts';
 import { findCertificateProblems, type ListenerTls } from './certificates.ts';
-import { findPeerTrustProblems } from './peer-trust.ts';
 import type { Problem } from './problem.ts';
 
 /** Interval at which new problems are detected and logged. */
@@ -41,12 +40,7 @@ export function collectProblems(sources: ProblemSources, nowMs: number = Date.no
     });
   }
   for (const text of sources.settings()) found.push({ name: 'settings', severity: 'warning', text, remedy: '' });
-  return [
-    ...found,
-    ...findMovedMembers(sources),
-    ...findCertificateProblems(sources.tls, nowMs),
-    ...findPeerTrustProblems(sources.tls),
-  ];
+  return [...found, ...findMovedMembers(sources), ...findCertificateProblems(sources.tls, nowMs)];
 }
 
 /**

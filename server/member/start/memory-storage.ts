@@ -34,6 +34,7 @@ export async function openMemoryStorage({
     createWal(new MemoryLog(), empty, owner, { segmentBytes: SEGMENT_BYTES }, done),
   );
   return {
+    directory: undefined,
     machine,
     wal,
     identity,

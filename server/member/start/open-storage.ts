@@ -103,6 +103,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
       dataDir.mark({ hasInitialRetention: true });
     }
     return {
+      directory: dataDir.path,
       machine,
       ...opened,
       hasInitialRetention: dataDir.marker.hasInitialRetention === true,

@@ -1,16 +1,14 @@
 import type { ProductionSettings } from '../../../model/production-settings.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
-import type { Problem } from '../problems/problem.ts';
 import { isRemotelyReachable } from './start-warnings.ts';
 
-export function checkProductionSettings(flags: ServeFlags, problems: readonly Problem[]): ProductionSettings {
+export function checkProductionSettings(flags: ServeFlags, trustsOnlyPeers: boolean): ProductionSettings {
   const hasPeerTls = usesTls(flags['listen-peer-urls']);
-  const acceptsClients = problems.some(({ name }) => name === 'peer_port_accepts_clients');
   return {
     client_tls: usesTls([...flags['listen-client-urls'], ...flags['listen-client-http-urls']]),
     peer_tls: hasPeerTls,
-    peer_trust: hasPeerTls && flags['peer-trusted-ca-file'] !== '' && !acceptsClients,
+    peer_trust: hasPeerTls && trustsOnlyPeers,
     compaction: parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']) !== undefined,
   };
 }

@@ -46,18 +46,6 @@ export function isRemotelyReachable(url: string): boolean {
   return /^https?:/.test(url) && !LOOPBACK_URL_PATTERN.test(url);
 }
 
-/** Applies when authentication is enabled, because user authentication does not cover peer connections. */
-export function checkPeerExposure(flags: ServeFlags): string[] {
-  const requiresCert = flags['peer-client-cert-auth'] || flags['peer-trusted-ca-file'] !== '';
-  const open = flags['listen-peer-urls'].filter(
-    (url) => isRemotelyReachable(url) && !(requiresCert && url.startsWith('https:')),
-  );
-  if (open.length === 0) return [];
-  return [
-    `anyone who can reach ${open.join(' or ')} can impersonate a member and read or modify all keys without authenticating; use https:// with --peer-trusted-ca-file, or restrict access to the other members`,
-  ];
-}
-
 /** Applies when authentication is disabled. */
 export function checkClientExposure(flags: ServeFlags): string[] {
   const requiresCert = flags['client-cert-auth'] || flags['trusted-ca-file'] !== '';

@@ -5,6 +5,8 @@ import type { Identity } from '../../config/identity.ts';
 import type { DiskSpace } from '../../storage/disk/disk-space.ts';
 
 export interface Storage {
+  /** The data directory, or undefined if the data is in memory. */
+  directory: string | undefined;
   machine: StateMachine;
   wal: Wal;
   recovered: RecoveredLog;

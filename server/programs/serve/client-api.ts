@@ -31,6 +31,7 @@ export interface ClientApiDeps {
   readonly leaderChanges: LeaderChanges;
   readonly measurements: Measurements;
   readonly problems: () => readonly Problem[];
+  readonly trustsOnlyPeers: () => boolean;
   readonly certificates: () => readonly CertificateValidity[];
 }
 
@@ -51,7 +52,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     grpcBytes: () => listeners.grpcBytes,
     measurements,
     problems: deps.problems,
-    productionSettings: () => checkProductionSettings(flags, deps.problems()),
+    productionSettings: () => checkProductionSettings(flags, deps.trustsOnlyPeers()),
     retention: parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']),
     certificates: deps.certificates,
     diskFreeBytes: () => space.availableBytes,

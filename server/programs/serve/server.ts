@@ -33,6 +33,7 @@ import { type ListenerTls, listCertificateValidities } from '../../member/proble
 import type { Problem } from '../../member/problems/problem.ts';
 import { collectProblems, logNewProblems } from '../../member/problems/sources.ts';
 import { advanceElectionTicks } from '../../member/start/election-advance.ts';
+import { trustsOnlyPeers } from '../../member/start/peer-trust.ts';
 import { promoteSelf } from '../../member/start/promotion.ts';
 import { publishAttributes } from '../../member/start/publication.ts';
 import { waitUntilReady } from '../../member/start/readiness.ts';
@@ -40,7 +41,6 @@ import { assertOwnDataDir } from '../../member/start/rejoin.ts';
 import {
   checkClientExposure,
   checkDirectories,
-  checkPeerExposure,
   checkRetention,
   checkWildcardUrls,
   warnIfPeerUrlsDiffer,
@@ -150,6 +150,7 @@ export class Server implements RunningServer {
     });
     this.#schemas = rpcs.context.schemas;
     const peers = new Peers({
+      directory: storage.directory,
       flags,
       tls: tls.peer,
       identity,
@@ -184,6 +185,7 @@ export class Server implements RunningServer {
       leaderChanges: this.#leaderChanges,
       measurements,
       problems: this.#listProblems,
+      trustsOnlyPeers: () => trustsOnlyPeers(tls.client, tls.peer),
       certificates: () => this.#tlsConfigs.flatMap(listCertificateValidities),
     });
   }
@@ -211,8 +213,8 @@ export class Server implements RunningServer {
   }
 
   get #accessWarnings(): readonly string[] {
-    if (this.#storage.machine.auth.enabled) return checkPeerExposure(this.#flags);
-    return this.#options.access?.openOnPurpose === true ? [] : checkClientExposure(this.#flags);
+    const isDeliberate = this.#storage.machine.auth.enabled || this.#options.access?.openOnPurpose === true;
+    return isDeliberate ? [] : checkClientExposure(this.#flags);
   }
 
   get clientUrls(): readonly string[] {

@@ -153,6 +153,7 @@ describe('a member that stops reading', () => {
           to: 2n,
           lane,
           getHandshakeInfo: () => ({ peerUrls: [], origin: undefined }),
+          onHandover: () => {},
           onLoss: () => {},
           onExcluded: () => {},
         },

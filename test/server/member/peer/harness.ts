@@ -56,6 +56,9 @@ export interface MemberOptions {
   /** The snapshot from which the member's cluster was restored. */
   origin?: string;
   hasLeader?: boolean;
+  /** By default, every caller is admitted. */
+  admission?: PeerHandlers['admission'];
+  version?: PeerHandlers['version'];
   members?: () => readonly Member[];
   hashKv?: NonNullable<PeerHandlers['hashKv']>;
   health?: () => Promise<string>;
@@ -113,8 +116,9 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     origin: () => options.origin,
     hasLiveLeader: () => options.hasLeader === true,
     onAddress: (member, peerUrls) => announced.set(member, peerUrls),
+    admission: options.admission ?? { admit: async () => ({}), confirms: () => false },
     members: options.members ?? (() => []),
-    version: () => buildVersions('3.7.0', ''),
+    version: options.version ?? (() => buildVersions('3.7.0', '')),
     health: options.health ?? (() => Promise.resolve('')),
     ...(options.hashKv === undefined ? {} : { hashKv: options.hashKv }),
   });

@@ -453,6 +453,7 @@ describe('closing', () => {
     const identity = { clusterId: 1n, memberId: 1n };
     const stubs = { members: () => [], version: () => buildVersions('', '') };
     await new PeerServer({
+      admission: { admit: async () => ({}), confirms: () => false },
       ...stubs,
       identity,
       log: pino({ enabled: false }),

@@ -7,7 +7,6 @@ import {
   listCertificateValidities,
 } from '../../../../server/member/problems/certificates.ts';
 import { collectProblems, logNewProblems, type ProblemSources } from '../../../../server/member/problems/sources.ts';
-import type { TlsPolicy } from '../../../../server/transport/tls/policy.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
 import { hasOpenssl, TestCa } from '../../transport/tls/certificate-authority.ts';
 import { createRecordingLog } from '../../transport/tls/server.ts';
@@ -99,25 +98,6 @@ describe('a member reports', () => {
     tls.replace({ own: authority.issue('a') });
     tls.reloadError = 'no key';
     expect(detectProblems({ tls: [side] }).map(({ name }) => name)).toEqual(['tls_files_unusable']);
-  });
-
-  it.skipIf(!hasOpenssl)('a peer port that accepts client certificates', ({ onTestFinished }) => {
-    const [users, members] = [new TestCa('ours'), new TestCa('ours')];
-    for (const authority of [users, members]) onTestFinished(() => authority.remove());
-    const detectProblemNames = (clientCa: string[], peerCa: string[], policy: Partial<TlsPolicy> = {}) => {
-      const client = { side: 'client', tls: new Tls({}, { ca: clientCa }) } as const;
-      const peer = { side: 'peer', tls: new Tls(policy, { ca: peerCa }) } as const;
-      return detectProblems({ tls: [client, peer] }).map(({ name }) => name);
-    };
-    const problem = ['peer_port_accepts_clients'];
-    expect(detectProblemNames([users.cert], [users.cert])).toEqual(problem);
-    expect(detectProblemNames([users.cert], [members.cert, users.cert])).toEqual(problem);
-    expect(detectProblemNames([members.issue('intermediate').cert], [members.cert])).toEqual(problem);
-    expect(detectProblemNames([users.cert], [])).toEqual(problem);
-    expect(detectProblemNames([users.cert], [members.cert])).toEqual([]);
-    expect(detectProblemNames([], [members.cert])).toEqual([]);
-    expect(detectProblemNames([users.cert], [users.cert], { allowedCn: ['a'] })).toEqual([]);
-    expect(detectProblemNames([users.cert], [users.cert], { allowedHostname: ['a.example'] })).toEqual([]);
   });
 });
 

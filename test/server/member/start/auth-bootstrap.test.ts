@@ -4,11 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { readServeConfiguration } from '../../../../server/config/serve-flags.ts';
-import {
-  checkClientExposure,
-  checkPeerExposure,
-  checkWildcardUrls,
-} from '../../../../server/member/start/start-warnings.ts';
+import { checkClientExposure, checkWildcardUrls } from '../../../../server/member/start/start-warnings.ts';
 import { TestProcess } from '../../../e2e/discovery/harness.ts';
 import { freePort } from '../../../support/ports.ts';
 import { rosterMain } from '../../../support/roster.ts';
@@ -121,20 +117,6 @@ describe('startup warnings', () => {
     ]);
     expect(checkWildcardUrls(wildcardFlags, false)).toHaveLength(1);
     expect(checkWildcardUrls(parseFlags(), true)).toEqual([]);
-  });
-
-  it('name peer URLs where anyone can impersonate a member', () => {
-    const collectPeerWarnings = (url: string, ...extraFlags: string[]) =>
-      checkPeerExposure(
-        parseFlags('--listen-peer-urls', url, '--initial-advertise-peer-urls', 'http://a:1', ...extraFlags),
-      );
-    const peerTls = ['--peer-cert-file=c', '--peer-key-file=k'];
-    expect(collectPeerWarnings('http://0.0.0.0:2380')).toEqual([
-      expect.stringContaining('anyone who can reach http://0.0.0.0:2380 can impersonate a member'),
-    ]);
-    expect(collectPeerWarnings('https://10.0.0.1:2380', ...peerTls)).toHaveLength(1);
-    expect(collectPeerWarnings('https://10.0.0.1:2380', ...peerTls, '--peer-trusted-ca-file=ca')).toEqual([]);
-    expect(collectPeerWarnings('http://127.0.0.1:2380')).toEqual([]);
   });
 
   it('name client URLs where anyone can read and write keys', () => {
