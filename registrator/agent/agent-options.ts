@@ -48,6 +48,8 @@ export interface AgentOptions {
   suffix?: SuffixPolicy;
   include?: readonly ContainerFilter[];
   exclude?: readonly ContainerFilter[];
+  /** The attributes that containers' environment variables may set, besides those that Roster or a layout reads. */
+  variableAttributes?: readonly string[];
   /**
    * When to deregister the services of an exited container. `always` deregisters them immediately. `on-success` waits
    * one TTL if the container crashed.
@@ -120,6 +122,10 @@ export function resolveContainerOptions(options: AgentOptions): ContainerOptions
     tags: options.tags ?? [],
     include: options.include ?? [],
     exclude: options.exclude ?? [],
+    variableAttributes: [
+      ...(options.variableAttributes ?? []),
+      ...(options.layouts ?? []).flatMap(({ attributes = [] }) => attributes),
+    ],
   };
 }
 

@@ -42,7 +42,7 @@ import { previewWrites } from './dry-run.ts';
 import { type ApiFlags, addApiFlags, createApiSourcesFromFlags } from './flags/api-flags.ts';
 import { addKubernetesFlags, findClusterName, type KubernetesFlags, openKubernetes } from './flags/kubernetes-flags.ts';
 import { buildServiceOptions, type ServiceFlags } from './flags/service-flags.ts';
-import { parseHostOrDomain, parseListenFlag, parseStopPolicy } from './flags/values.ts';
+import { addVariableAttributes, parseHostOrDomain, parseListenFlag, parseStopPolicy } from './flags/values.ts';
 import type { KubernetesCluster } from './kubernetes/cluster.ts';
 import { CountingLogger, checkFilesDirectory, describeOmittedServices } from './once.ts';
 import { type OpenedRegistry, openRegistry } from './startup/open-registry.ts';
@@ -60,6 +60,7 @@ export interface AgentFlags extends FallbackFlags, ServiceFlags, StoreFlags, Api
   exclude?: ContainerFilter[];
   portSuffix: SuffixPolicy;
   allAddresses?: boolean;
+  publishEnv?: string[];
   taggedAddress?: ReturnType<typeof parseTaggedRules>[];
   deregister: 'always' | 'on-success';
   maxWithdrawn: number;
@@ -108,6 +109,11 @@ export function addAgentFlags(command: Command): Command {
     )
     .optionsGroup('Services:')
     .option('--internal', "register the container's own address and port; shorthand for --address container")
+    .option(
+      '--publish-env <names>',
+      'comma-separated SERVICE_* environment variables of containers to publish as attributes; repeatable',
+      addVariableAttributes,
+    )
     .option('--all-addresses', 'register all addresses of a port, not just the preferred address')
     .option(
       '--tagged-address <tag=rules>',
@@ -191,6 +197,7 @@ export function buildAgentOptions(
     suffix: flags.portSuffix,
     include: flags.include ?? [],
     exclude: flags.exclude ?? [],
+    variableAttributes: flags.publishEnv ?? [],
     deregister: flags.deregister,
     withdrawPercentMax: flags.maxWithdrawn,
     swarm: flags.swarm ?? false,

@@ -32,6 +32,9 @@ export function explainContainer(
       : `${name} (${state})`;
   const lines = [
     ...account.ports.flatMap((port) => formatPortLines(port, { name, node, live }, layouts)),
+    ...(account.droppedVariables ?? []).map(
+      (name) => `${name} is not published, because --publish-env does not name it`,
+    ),
     ...(account.routeProblems ?? []).map(({ reason }) => `warning: ${reason}`),
   ];
   return `${title}\n${lines.map((line) => `  ${line}\n`).join('')}`;

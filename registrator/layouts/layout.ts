@@ -15,6 +15,8 @@ export interface Layout {
   readonly kind?: InstanceLayout;
   /** Set if the layout is written by default rather than selected explicitly. Write permission for it is optional. */
   readonly isImplicit?: true;
+  /** The attributes that the layout reads by name. */
+  readonly attributes?: readonly string[];
   /** Returns undefined if the layout omits the service. Throws a LayoutError if it cannot encode the service. */
   toKeyValue(service: AgentService): KeyValuePair | undefined;
 }

@@ -91,7 +91,7 @@ const LAYOUT_KINDS: Readonly<Record<string, LayoutKind>> = {
         const key = `${root}${service.name}/loadBalancer/servers/${computeServerIndex(service)}/url`;
         return { key, value: `${service.attrs.scheme === 'https' ? 'https' : 'http'}://${formatEndpoint(service)}` };
       });
-      return { root, endsWithId: false, toKeyValue: pair };
+      return { root, endsWithId: false, attributes: ['scheme'], toKeyValue: pair };
     },
   },
   template: {
@@ -122,18 +122,9 @@ export function parseLayout(text: string): Layout {
   return { ...layout, toKeyValue: (service) => (service.port === 0 ? undefined : layout.toKeyValue(service)) };
 }
 
-/** Other `SERVICE_*` variables are not published because they may be secrets, such as `SERVICE_DB_PASSWORD`. */
-export const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone', 'hold']);
-
 /** Returns the layouts to use when none are configured. */
 export function createDefaultLayouts(): Layout[] {
-  const json = parseLayout('json');
-  const pair = (service: AgentService): KeyValuePair | undefined => {
-    if (!/^(?:docker|swarm):/.test(service.origin)) return json.toKeyValue(service);
-    const attrs = Object.entries(service.attrs).filter(([name]) => PUBLIC_CONTAINER_ATTRIBUTES.has(name));
-    return json.toKeyValue({ ...service, attrs: Object.fromEntries(attrs) });
-  };
-  return [parseLayout('address'), { ...json, isImplicit: true, toKeyValue: pair }];
+  return [parseLayout('address'), { ...parseLayout('json'), isImplicit: true }];
 }
 
 /** Converts a name to a DNS label. Long names are truncated and suffixed with a hash, so that they remain distinct. */

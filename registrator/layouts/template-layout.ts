@@ -31,6 +31,7 @@ export function parseTemplateLayout(text: string, fields: (service: AgentService
   return {
     root,
     endsWithId: /\/\{\{-? *\.id *-?\}\}$/.test(keyText),
+    attributes: listAttributes(text),
     toKeyValue(service) {
       if (!isUsable(service)) return undefined;
       const data = { ...fields(service), address: formatEndpoint(service) };
@@ -40,6 +41,15 @@ export function parseTemplateLayout(text: string, fields: (service: AgentService
       return { key, value: renderValue(data) };
     },
   };
+}
+
+/** A template that prints or ranges over all attributes names none. */
+function listAttributes(text: string): string[] {
+  const actions = (text.match(/\{\{.*?\}\}/gs) ?? []).join('');
+  // After `with .attrs` or `$a := .attrs`, any field or string may be the name of an attribute.
+  const isIndirect = /\battrs\b(?!\.|\s+["`])/.test(actions);
+  const names = isIndirect ? /\.(\w+)|["`]([^"`]*)["`]/g : /\battrs(?:\.(\w+)|\s+["`]([^"`]*)["`])/g;
+  return Array.from(actions.matchAll(names), ([, field, quoted]) => field ?? quoted!);
 }
 
 function compileTemplate(name: string, text: string): (data: object) => string {

@@ -69,13 +69,21 @@ For walkthroughs, see [Register services with the agent](../registrator.md) and 
     `- With several registered TCP ports, name the routed one: \`roster.8080.route\` or \`ROSTER_8080_ROUTE\`. A route that
   matches several ports applies to none.
 - If a port has several names, only the first gets the routes. Routes cannot be templates.
-- \`SERVICE_ROUTE\` is an ordinary attribute and never declares a route. The label also sets the \`route\` attribute.
+- \`SERVICE_ROUTE\` never declares a route. The label also sets the \`route\` attribute.
 - \`roster registrator exec\` ignores \`ROSTER_ROUTE\`, which is meant for the host's agent. Use \`--route\`.
 - In Consul's format, set the metadata key \`roster-route\`.`,
     '### Attributes',
-    `Any other setting, unless it starts with \`SERVICE_CHECK_\`, becomes an attribute with a lowercase name: \`SERVICE_REGION=eu\`
-sets \`region\`. Roster itself interprets the attributes below. With neither \`--layout\` nor \`--prefix\`, the agent publishes
-only these attributes of a container, because other \`SERVICE_*\` variables may be passwords.`,
+    `Any other label, unless it defines a health check, becomes an attribute with a lowercase name: \`roster.region=eu\` sets
+\`region\`. Attributes are visible in the store, DNS, xDS and the agent's APIs.
+
+Applications also use \`SERVICE_*\` environment variables for their own settings, such as \`SERVICE_PASSWORD\`. A variable
+therefore becomes an attribute only in these cases, whatever the layout:
+
+- Roster interprets it: it is \`SERVICE_READS\`, or it is in the table below.
+- One of the agent's [layouts](layouts.md#attributes) reads it.
+- \`--publish-env\` names it. \`--publish-env SERVICE_REGION\` also covers forms with a port, such as \`SERVICE_80_REGION\`.
+
+The agent ignores every other variable, and logs its name once.`,
     formatContainerSettings(ATTRIBUTE_SETTINGS),
     '### Health checks',
     `A container can have several kinds of check, which share the options and must all pass. The agent also honors Docker's

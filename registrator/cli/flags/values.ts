@@ -7,6 +7,7 @@ import { SYSTEM_PREFIX } from '../../../model/prefixes.ts';
 import { isInstanceAddress } from '../../../model/services/ip-address.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
 import type { StopPolicy } from '../../agent/agent.ts';
+import { parseVariableKey } from '../../definitions/labels/settings.ts';
 
 /** Parses `release`, `keep` or `drain:DURATION`, where the duration is a number of seconds or a value such as `5s`. */
 export function parseStopPolicy(text: string): StopPolicy {
@@ -51,4 +52,14 @@ export function parseDomainName(text: string): string {
   if (!/^(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.?)+$/i.test(text))
     throw new InvalidArgumentError('Expected a domain such as "roster" or "services.example.org".');
   return text;
+}
+
+/** Converts variable names such as `SERVICE_REGION` to the attributes that they set. */
+export function addVariableAttributes(text: string, previous: readonly string[] = []): string[] {
+  const keys = text.split(',').map((name) => {
+    const key = /^service_[^\s=*]+$/i.test(name.trim()) ? parseVariableKey(name.trim()) : undefined;
+    if (key === undefined) throw new InvalidArgumentError('Expected variable names such as SERVICE_REGION.');
+    return key;
+  });
+  return [...previous, ...keys];
 }

@@ -42,6 +42,8 @@ export interface ServiceNaming {
 /** Reserved settings. All other settings, except checks, become attributes. */
 export const RESERVED_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
 
+export const isAttributeKey = (key: string): boolean => !RESERVED_KEYS.has(key) && !key.startsWith('check_');
+
 /** Returns the reason that the settings exclude a port, or undefined if they do not. */
 export function findSkipReason(settings: LabelSettings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
@@ -71,7 +73,7 @@ export function resolveServiceNaming(
   assertValidName(id, describeSource(settings, 'id'));
   const extra = context.extraTags.flatMap((tag) => splitList(render(tag, '--tags', context.data)));
   const tags = [...splitList(text('tags')), ...extra, ...(protocol === 'tcp' ? [] : [protocol])];
-  const attrs = [...settings.keys()].filter((key) => !RESERVED_KEYS.has(key) && !key.startsWith('check_'));
+  const attrs = [...settings.keys()].filter(isAttributeKey);
   const values = attrs.map((key) => [
     key,
     isRouteLabel(settings, key) ? readRouteAttribute(settings, text) : text(key),

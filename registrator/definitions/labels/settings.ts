@@ -118,6 +118,11 @@ export function listConfiguredPorts(env: readonly string[], labels: Readonly<Rec
     .map(({ firstPort, protocol = 'tcp' }) => `${firstPort}/${protocol}`);
 }
 
+/** Returns the setting that an environment variable defines, such as `region` for `SERVICE_80_REGION`. */
+export function parseVariableKey(name: string): string | undefined {
+  return parseName(name)?.key;
+}
+
 /** Parses `SERVICE_[<port>[-<port>]_[<protocol>_]]<KEY>` (case-insensitive) and dot-separated `roster.` labels. */
 function parseName(name: string): ParsedName | undefined {
   let text: string;

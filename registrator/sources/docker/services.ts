@@ -35,6 +35,7 @@ import {
   readPortSettings,
   splitList,
 } from '../../definitions/labels/settings.ts';
+import { screenVariables } from '../../definitions/labels/variables.ts';
 import { type AgentService, parseImageName } from '../../service/service.ts';
 import { ISOLATED_AGENT_MESSAGE, runsOnlyAgent } from './agent-container.ts';
 import { type ContainerFilter, findExclusionReason } from './filter.ts';
@@ -55,6 +56,8 @@ export interface ContainerOptions {
   tags: readonly string[];
   include: readonly ContainerFilter[];
   exclude: readonly ContainerFilter[];
+  /** The attributes that environment variables may set, besides those that Roster interprets. */
+  variableAttributes: readonly string[];
 }
 
 /** The input of {@link evaluateContainer}. */
@@ -93,6 +96,8 @@ export interface ContainerReport {
   /** Why the entire container is skipped. */
   readonly reason?: string;
   readonly ports: readonly PortReport[];
+  /** The names of the `SERVICE_*` variables that are not published. Omitted if nothing is registered. */
+  readonly droppedVariables?: readonly string[];
   readonly routeProblems?: readonly IgnoredRoute[];
   /** With `routeProblems`: the service names that the container would have with a single registered port. */
   readonly intendedNames?: readonly string[];
@@ -145,33 +150,36 @@ export function evaluateContainer(facts: ContainerInput, options: ContainerOptio
     : findExclusionReason(container, options);
   if (reason !== undefined) return { reason, ports: [] };
   const candidates = listContainerPorts(container, peer);
-  const ports = candidates.map((port) => evaluatePort(port, facts, options));
+  const { kept: env, dropped } = screenVariables(container.Config.Env ?? [], options.variableAttributes);
+  const ports = candidates.map((port) => evaluatePort(port, env, facts, options));
   // Skipped ports must not cause a port suffix to be added to the remaining service names.
   const reachable = ports.filter((port) => 'places' in port);
   const severalPorts = reachable.length > 1;
-  const { Env: env, Labels: labels } = container.Config;
+  const { Labels: labels } = container.Config;
   const skipped = ports.flatMap((port, at) => ('places' in port ? [] : { ...candidates[at]!, reason: port.reason! }));
-  const { byPort, problems } = assignRoutes(listRouteSettings(env ?? [], labels ?? {}), reachable, skipped);
+  const { byPort, problems } = assignRoutes(listRouteSettings(env, labels ?? {}), reachable, skipped);
   return {
     ports: ports.map((port) => {
       if (!('places' in port)) return port;
       const routed = { ...port, routing: byPort.get(port) };
       return buildPortReport(routed, () => buildPortServices(routed, severalPorts, facts, options));
     }),
+    ...(reachable.length > 0 && dropped.length > 0 && { droppedVariables: dropped }),
     ...(problems.length > 0 && {
       routeProblems: problems,
-      intendedNames: listIntendedNames(container, skipped[0], options),
+      intendedNames: listIntendedNames(container, env, skipped[0], options),
     }),
   };
 }
 
 function listIntendedNames(
   container: ContainerInspect,
+  env: readonly string[],
   skipped: ContainerPort | undefined,
   options: ContainerOptions,
 ): string[] {
   const { port = 0, protocol = 'tcp' } = skipped ?? {};
-  const settings = readPortSettings(container.Config.Env ?? [], container.Config.Labels ?? {}, port, protocol);
+  const settings = readPortSettings(env, container.Config.Labels ?? {}, port, protocol);
   try {
     return resolveServiceNaming(settings, port, protocol, createNamingContext(container, false, options)).names;
   } catch (error) {
@@ -193,11 +201,12 @@ function createNamingContext(
 /** Decides whether to register a port and selects its addresses. */
 function evaluatePort(
   port: ContainerPort,
+  env: readonly string[],
   { container, isAgentIsolated }: ContainerInput,
   options: ContainerOptions,
 ): ReachablePort | PortReport {
   const labels = container.Config.Labels ?? {};
-  const settings = readPortSettings(container.Config.Env ?? [], labels, port.port, port.protocol);
+  const settings = readPortSettings(env, labels, port.port, port.protocol);
   const reason = findSkipReason(settings, options.explicit) ?? findAgentSkipReason(container, settings);
   if (reason !== undefined) return { port: formatPort(port), settings, services: [], reason };
   try {

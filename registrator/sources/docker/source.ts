@@ -23,6 +23,7 @@ import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
 import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './container.ts';
+import { DroppedVariableLogger } from './dropped-variables.ts';
 import { IgnoredRoutes } from './ignored-routes.ts';
 import { isSwarmTask } from './ports.ts';
 import { createScriptProbe } from './script.ts';
@@ -104,6 +105,7 @@ export class DockerSource implements Source {
   readonly #containers = new Map<string, TrackedContainer>();
   readonly #fingerprints = new Map<string, string>();
   readonly #skippedPorts: SkippedPortLogger;
+  readonly #droppedVariables: DroppedVariableLogger;
   readonly #ignoredRoutes: IgnoredRoutes;
   readonly #stopController = new AbortController();
   #sink: Sink | undefined;
@@ -117,6 +119,7 @@ export class DockerSource implements Source {
     this.#options = options;
     this.#log = log;
     this.#skippedPorts = new SkippedPortLogger(log);
+    this.#droppedVariables = new DroppedVariableLogger(log);
     this.#ignoredRoutes = new IgnoredRoutes(log);
     // Every pending inspection and wait adds a listener to this signal.
     setMaxListeners(0, this.#stopController.signal);
@@ -306,6 +309,7 @@ export class DockerSource implements Source {
     const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
     const report = evaluateContainer(facts, this.#options);
     this.#skippedPorts.report(container, report.ports);
+    this.#droppedVariables.report(getContainerName(container), report);
     const found = report.ports.flatMap(({ services }) => services);
     // A task without ports of its own is reached through its Swarm service, which has the same settings.
     if (found.length === 0 && isSwarmTask(container)) this.#ignoredRoutes.forget(container.Id);

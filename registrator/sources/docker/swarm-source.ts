@@ -20,6 +20,7 @@ import { listRouteSettings } from '../../definitions/labels/settings.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
+import { DroppedVariableLogger } from './dropped-variables.ts';
 import { IgnoredRoutes } from './ignored-routes.ts';
 import { type ContainerOptions, evaluateContainer } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
@@ -39,6 +40,7 @@ export class SwarmSource implements Source {
   readonly #log: Logger;
   readonly #engine: DockerEngine;
   readonly #skippedPorts: SkippedPortLogger;
+  readonly #droppedVariables: DroppedVariableLogger;
   readonly #ignoredRoutes: IgnoredRoutes;
   readonly #stopController = new AbortController();
   #knownServiceIds: ReadonlySet<string> = new Set();
@@ -49,6 +51,7 @@ export class SwarmSource implements Source {
     this.#log = log;
     this.#engine = new DockerEngine(options.engine);
     this.#skippedPorts = new SkippedPortLogger(log);
+    this.#droppedVariables = new DroppedVariableLogger(log);
     this.#ignoredRoutes = new IgnoredRoutes(log);
     setMaxListeners(0, this.#stopController.signal);
   }
@@ -128,6 +131,7 @@ export class SwarmSource implements Source {
       } as const;
       const report = evaluateContainer(facts, this.#options);
       this.#skippedPorts.report(container, report.ports);
+      this.#droppedVariables.report(service.Spec.Name, report);
       const found = report.ports.flatMap((port) => port.services);
       // Tasks with ports of their own apply the container's route settings, but they never see the service's labels.
       const isLeftToTasks = found.length === 0 && listRouteSettings([], service.Spec.Labels ?? {}).length === 0;

@@ -126,7 +126,7 @@ describe('what is not a route', () => {
   it('stays an attribute or a tag', () => {
     const fields = { name: 'web', port: 80, tags: ['route=a.test'], meta: { route: 'a.test' } };
     const services = [
-      ...listServices({}, { SERVICE_ROUTE: 'a.test' }),
+      ...listServices({ SERVICE_ROUTE: 'a.test' }),
       ...listServices({ SERVICE_80_ROUTE: 'a.test', ROSTER_ROUTE: 'a.test', route: 'a.test' }),
       parseNativeRegistration(fields, PLACEHOLDER_CONTEXT, false).service,
       parseConsulRegistration(fields, PLACEHOLDER_CONTEXT, false).service,
@@ -224,6 +224,7 @@ describe('explain', () => {
     const labels = { 'roster.route': 'a.test' };
     expect(explain(buildContainer(labels, {}, []))).toMatch(/any ports\n {2}warning: label roster.route is ignored/);
     expect(explain(buildContainer(labels), [parseLayout('json:/other')])).toContain('--layout address --layout json');
-    expect(explain(buildContainer({}, { SERVICE_ROUTE: 'a.test' }))).toContain('to declare a route, use roster.route');
+    expect(explain(buildContainer({ SERVICE_ROUTE: 'a.test' }))).toContain('to declare a route, use roster.route');
+    expect(explain(buildContainer({}, { SERVICE_ROUTE: 'a.test' }))).toContain('SERVICE_ROUTE is not published');
   });
 });

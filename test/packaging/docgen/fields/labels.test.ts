@@ -5,12 +5,13 @@ import {
   ANNOTATIONS,
   ATTRIBUTE_SETTINGS,
   CHECK_SETTINGS,
+  DEPENDENCY_SETTINGS,
   REGISTRATION_SETTINGS,
 } from '../../../../packaging/docgen/fields/label-settings.ts';
 import { buildChecksFromSettings } from '../../../../registrator/definitions/labels/checks.ts';
 import { RESERVED_KEYS } from '../../../../registrator/definitions/labels/naming.ts';
 import { LABEL_PREFIX, readPortSettings } from '../../../../registrator/definitions/labels/settings.ts';
-import { PUBLIC_CONTAINER_ATTRIBUTES } from '../../../../registrator/layouts/layouts.ts';
+import { INTERPRETED_ATTRIBUTES } from '../../../../registrator/definitions/labels/variables.ts';
 import { isContainerSetting, REGISTER_ANNOTATION } from '../../../../registrator/sources/kubernetes/instances.ts';
 
 const listKeys = (table: object): Set<string> => new Set(Object.keys(table));
@@ -20,7 +21,7 @@ it('documents exactly the settings that do not become attributes', () => {
 });
 
 it('documents exactly the attributes that Roster interprets', () => {
-  expect(listKeys(ATTRIBUTE_SETTINGS)).toEqual(PUBLIC_CONTAINER_ATTRIBUTES);
+  expect(listKeys({ ...ATTRIBUTE_SETTINGS, ...DEPENDENCY_SETTINGS })).toEqual(INTERPRETED_ATTRIBUTES);
 });
 
 it('documents exactly the check settings that the parser reads', () => {

@@ -31,6 +31,7 @@ const options: ContainerOptions = {
   tags: [],
   include: [],
   exclude: [],
+  variableAttributes: [],
 };
 const withAddressRules = (rules: string): Partial<ContainerOptions> => ({ address: parseAddressRules(rules) });
 const internalSettings = withAddressRules('container,host');
