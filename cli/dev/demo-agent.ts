@@ -71,7 +71,7 @@ export async function startDemoAgent(options: DemoAgentOptions): Promise<DemoAge
   const settings = { hostname: hostname(), files, layouts, onChange, api };
   const { agent, close: closeAgent } = await startWithOverrides(client, settings);
   const connect = (credentials: Credentials) => new Client({ endpoints: [url], ...credentials });
-  const parts = { agent, api, store: client, connect, log: silentLogger };
+  const parts = { agent, api, store: client, connect, hasCredentials: false, log: silentLogger };
   const closeServers = await openServers(flags, settings, parts).catch(async (error) => {
     await closeAgent();
     throw error;

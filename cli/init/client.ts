@@ -17,6 +17,7 @@ import {
   systemctl,
 } from '../../server/programs/setup/services.ts';
 import { SettingsFile } from '../../server/programs/setup/settings-file.ts';
+import { addApi } from './agent-api.ts';
 import { setJoinFile } from './join-file.ts';
 import { planRouting, rendererFlags } from './proxy.ts';
 
@@ -32,6 +33,10 @@ export const clientFlags = {
   'token-file': literal('', "file that contains the service's API token; the settings refer to this file"),
   cacert: literal('', 'CA certificates for verifying the members, to use TLS without --tls'),
   'no-docker': flag(false, `make the agent register only the services in ${SERVICES_DIR}`),
+  api: literal(
+    '',
+    "serve the agent's API on this port, host:port or socket path; over TCP, it requires tokens if the agent has a credential",
+  ),
   now: flag(false, 'also enable the service, and start or restart it'),
 } as const satisfies FlagTable;
 
@@ -57,7 +62,9 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
     throw new UsageError(`roster init ${role} requires --endpoints or --join-file`);
   }
   if (values.now && values.output !== '') throw new UsageError('--now cannot be combined with --output');
-  if (values['no-docker'] && role !== 'agent') throw new UsageError('--no-docker applies only to roster init agent');
+  const agentFlag = ['no-docker', 'api'].find((name) => given.has(name));
+  if (agentFlag !== undefined && role !== 'agent')
+    throw new UsageError(`--${agentFlag} applies only to roster init agent`);
   const service = SERVICES[role];
   const file = new SettingsFile(resolve(values.output || service.settings));
   const wasConfigured = Object.keys(file.variables).some((name) => CONFIGURED_VARIABLE.test(name));
@@ -67,6 +74,7 @@ export async function initClient(role: 'agent' | 'renderer' | 'backup', args: re
     : undefined;
   const credentialFiles = !isJoining && values.endpoints.length > 0 ? setConnection(file, values) : [];
   if (role === 'agent') setSources(file, values['no-docker']);
+  if (given.has('api')) addApi(file, values.api);
   const applyRouting = role === 'renderer' ? await planRouting(file, flags) : undefined;
   if (joinCopy !== undefined) await writePrivateFile(joinCopy.path, joinCopy.text);
   if (isPackaged) grantFileOwnership(service, joinCopy === undefined ? credentialFiles : [joinCopy.path]);

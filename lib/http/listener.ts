@@ -10,6 +10,7 @@ import { startListening } from '../net/listen.ts';
 import type { ListenAddress } from './address.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from './certificate.ts';
 import { withHostCheck } from './host-check.ts';
+import { markSocketRequest } from './peer.ts';
 
 /** Default limit on open connections. Additional connections are closed immediately. */
 export const CONNECTIONS_MAX = 1_000;
@@ -68,6 +69,7 @@ function createSocketServer(handler: RequestListener): Server {
   return createServer((request, response) => {
     // Clients send arbitrary values here, even the socket path, which is not a valid host.
     request.headers.host = 'localhost';
+    markSocketRequest(request);
     handler(request, response);
   });
 }

@@ -16,6 +16,8 @@ export interface ConsulDetails {
   readonly isUnresolved?: true | undefined;
   /** An external instance without an address of its own, which moves with its node. */
   readonly usesNodeAddress?: true | undefined;
+  /** An external instance that was registered with a token or on a Unix socket. Anonymous callers cannot change it. */
+  readonly isProtected?: true | undefined;
   /** Unlike `attrs`, with keys in their original case. */
   readonly meta: Readonly<Record<string, string>>;
   /** The weight while a check is in the warning state. */
@@ -42,6 +44,7 @@ export function parseConsulDetails(value: unknown): ConsulDetails | undefined {
     hostname,
     isUnresolved: value.isUnresolved === true || undefined,
     usesNodeAddress: value.usesNodeAddress === true || undefined,
+    isProtected: value.isProtected === true || undefined,
     meta: meta as ConsulDetails['meta'],
     warningWeight,
     enableTagOverride: value.enableTagOverride === true || undefined,

@@ -347,7 +347,17 @@ async function runUntilStopped(
   if (client && overrides && root !== undefined && !flags.once) {
     drains = new DrainMonitor({ client, root, listDrainedInstances: () => overrides.listDrainedInstances(), log });
   }
-  const deps = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
+  const deps = {
+    agent,
+    api,
+    store: store.client,
+    connect: store.connect,
+    hasCredentials: store.hasCredentials,
+    overrides,
+    reporter,
+    kubernetes,
+    log,
+  };
   const closeServers = await openServers(flags, options, deps).catch(async (error) => {
     await Promise.all([overrides?.close(), drains?.close()]);
     await agent.close({ kind: 'keep' });

@@ -71,7 +71,7 @@ function readSubcommand(words: string, summary: string, help: string, table: Fla
 function readInit(): CommandDoc[] {
   const init = readCommand('init', INIT_HELP, standaloneFlags);
   const agentFlags = { ...clientFlags, ...serviceFlags };
-  const { 'no-docker': _agentOnly, ...otherFlags } = agentFlags;
+  const { 'no-docker': _noDocker, api: _api, ...otherFlags } = agentFlags;
   return [
     {
       ...init,

@@ -21,6 +21,8 @@ export interface OpenedRegistry {
   readonly client: Client | undefined;
   /** Connects to the same store with a caller's credentials. */
   readonly connect: (credentials: Credentials) => Client;
+  /** Whether the agent identifies itself to a store that may have users. False for Redis. */
+  readonly hasCredentials: boolean;
   close(): void;
 }
 
@@ -30,7 +32,8 @@ export async function openRegistry(settings: StoreSettings, fallback?: MemberFal
   const connect = createClientFactory(settings, fallback);
   if (!settings.endpoints.some(isRedisUrl)) {
     const client = openStore(settings, 'registrator', fallback);
-    return { registry: new EtcdRegistry(client), client, connect, close: () => client.close() };
+    const hasCredentials = (settings.user ?? settings.token ?? settings.tls?.cert) !== undefined;
+    return { registry: new EtcdRegistry(client), client, connect, hasCredentials, close: () => client.close() };
   }
   if (others.length > 0)
     throw new UsageError('--endpoints: a Redis registry must be a single server, such as redis://10.0.0.5:6379');
@@ -39,7 +42,13 @@ export async function openRegistry(settings: StoreSettings, fallback?: MemberFal
   const redis = new Redis(options);
   // Picks up renewed certificates and passwords.
   redis.on('reconnecting', () => Object.assign(redis.options, buildRedisOptions(url!, settings)));
-  return { registry: new RedisRegistry(redis), client: undefined, connect, close: () => redis.disconnect() };
+  return {
+    registry: new RedisRegistry(redis),
+    client: undefined,
+    connect,
+    hasCredentials: false,
+    close: () => redis.disconnect(),
+  };
 }
 
 /**

@@ -35,6 +35,7 @@ import { createLeaderCheck } from '../../serve/consul/protocol/quorum.ts';
 import { QueryCounts } from '../../serve/dns/query-counts.ts';
 import { serveDns } from '../../serve/dns/server.ts';
 import { Zone } from '../../serve/dns/zone.ts';
+import { defaultBodyLimit } from '../../serve/http/body.ts';
 import { serveApp } from '../../serve/http/listen.ts';
 import { createMonitoringRoutes } from '../../serve/monitoring/routes.ts';
 import { createPrometheusRoutes } from '../../serve/prometheus/targets.ts';
@@ -70,6 +71,8 @@ export interface AgentServerDeps {
   store: Client | undefined;
   /** Connects to the store with a caller's credentials. */
   connect: (credentials: Credentials) => Client;
+  /** Whether the agent identifies itself to the store. */
+  hasCredentials: boolean;
   overrides?: OverrideWatch | undefined;
   kubernetes?: KubernetesStatus | undefined;
   /** Reports stale readers and holds. */
@@ -96,7 +99,11 @@ export async function openServers(
   const waits = new BlockingQueryLimiter();
   const { layouts = [] } = options;
   checkFlags(flags, deps);
-  const callers = new CallerCache(store, { connect: deps.connect, requireToken: flags.apiRequireToken ?? false });
+  const callers = new CallerCache(store, {
+    connect: deps.connect,
+    hasCredentials: deps.hasCredentials,
+    requireToken: flags.apiRequireToken ?? false,
+  });
   const kv = openKvIfEnabled(flags, options, deps, waits, callers);
   const open: OpenServer[] = [];
   const { catalog, onDemand } = createCatalogs(flags, options, store, log);
@@ -137,10 +144,14 @@ export async function openServers(
   const observed = { queries, xds, kubernetes, readers, holds, catalogWarning: () => onDemand?.warning };
   const targets = catalog === undefined ? new Hono() : createPrometheusRoutes(catalog);
   const allowedHosts = hostname === undefined ? allowHost : [hostname, ...allowHost];
-  const guard = createRouteGuard({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  const guard = createRouteGuard({ agent, sources, callers, client: store, layouts, catalogRoot: catalog?.root });
   if (listen !== undefined || sources !== undefined) callers.start();
   if (listen !== undefined) {
-    const app = new Hono().route('/', guard).route('/', createMonitoringRoutes(agent, observed)).route('/', targets);
+    const app = new Hono()
+      .use(defaultBodyLimit)
+      .route('/', guard)
+      .route('/', createMonitoringRoutes(agent, observed))
+      .route('/', targets);
     await add('--listen', serveApp(app, listen, { allowedHosts }));
   }
   if (sources !== undefined) {

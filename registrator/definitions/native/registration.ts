@@ -46,6 +46,8 @@ export interface RegistrationRequest {
   /** Name of the {@link RegistrationParser} that parses `body`. */
   readonly form: string;
   readonly body: unknown;
+  /** Set if the caller had a token or used a Unix socket, so that anonymous callers cannot change the instance. */
+  readonly isProtected?: boolean | undefined;
 }
 
 /** Parses a request body. Throws a {@link RequestError} if it is invalid. */

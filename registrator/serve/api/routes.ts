@@ -11,6 +11,7 @@ import { RequestError } from '../../request-error.ts';
 import { type AgentService, fullName } from '../../service/service.ts';
 import { REGISTRATIONS_MAX, type RegisteredService, type Registrations } from '../../sources/api/registrations.ts';
 import { readJson } from '../http/body.ts';
+import { isTrusted } from '../http/trust.ts';
 
 /** Maximum length of reported check output, in characters. */
 export const OUTPUT_CHARS_MAX = 4_096;
@@ -27,7 +28,8 @@ export function createServiceRoutes(agent: RunningAgent, registrations: Registra
 
   app.on(['POST', 'PUT'], '/services', async (context) => {
     const body = await readJson(context);
-    const registered = await registrations.register('api', body, createConflictCheck(agent, registrations));
+    const validate = createConflictCheck(agent, registrations);
+    const registered = await registrations.register('api', body, validate, isTrusted(context));
     const status = await waitForStatus(registered.service.name);
     assertNotDenied(agent, registered.service.name);
     return jsonResponse(context, toServiceResponse(agent, registered), status);

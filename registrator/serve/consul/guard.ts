@@ -3,16 +3,13 @@
  * wins. A route with no rule requires only a valid token.
  */
 import { type Context, Hono } from 'hono';
-import type { RunningAgent } from '../../agent/agent.ts';
 import { parseConsulCheck } from '../../definitions/consul/schema.ts';
-import type { Layout } from '../../layouts/layout.ts';
 import { type AgentService, fullName } from '../../service/service.ts';
-import type { ApiSources } from '../../sources/api/sources.ts';
 import { readJson } from '../http/body.ts';
 import { type KeyAccess, prefixAccess } from './access/caller.ts';
-import type { CallerCache } from './access/callers.ts';
 import { listLayoutAccesses, listServiceAccesses } from './access/service-keys.ts';
 import { LocalServices } from './agent/local-services.ts';
+import { type AnonymousGuardDeps, createAnonymousGuard } from './anonymous-guard.ts';
 import { toErrorResponse } from './kv/route-helpers.ts';
 
 /** Checking a write permission costs a Raft entry, so heartbeats reuse a grant for Consul's default token TTL. */
@@ -25,12 +22,7 @@ const SELF_AUTHORIZED_ROUTES = ['/v1/kv/*', '/v1/session/*', '/v1/txn'];
 /** These routes and their rules look up the agent's own services and checks. */
 const LOCAL_ROUTES = ['/services/*', '/v1/agent/*'];
 
-export interface GuardDeps {
-  readonly agent: RunningAgent;
-  /** Undefined unless `--api` is set. */
-  readonly sources: ApiSources | undefined;
-  readonly callers: CallerCache;
-  readonly layouts: readonly Layout[];
+export interface GuardDeps extends AnonymousGuardDeps {
   /** The prefix from which the agent reads the services of all hosts. */
   readonly catalogRoot: string | undefined;
 }
@@ -79,7 +71,7 @@ export function createRouteGuard(deps: GuardDeps): Hono {
       return respondIfRejected(context, deps.callers.recheckAfter(context, listAccesses, next));
     });
   }
-  return app;
+  return app.route('/', createAnonymousGuard(deps));
 }
 
 const isBlocking = ({ req }: Context): boolean =>

@@ -1,6 +1,5 @@
 /**
- * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance. They require no token
- * by default, so they listen on loopback by default.
+ * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance.
  */
 
 import { Hono } from 'hono';

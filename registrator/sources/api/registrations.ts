@@ -168,8 +168,9 @@ export class Registrations implements Source {
     form: string,
     body: unknown,
     validate?: (registration: ServiceRegistration) => void,
+    isProtected = false,
   ): Promise<RegisteredService> {
-    return this.update(() => ({ form, body }), validate);
+    return this.update(() => ({ form, body, isProtected }), validate);
   }
 
   /** Like {@link register}, for a request that depends on the current registration. No other change can interleave. */

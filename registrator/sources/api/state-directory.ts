@@ -12,6 +12,7 @@ const savedRegistrationSchema = z.object({
   /** The request format: Roster's or Consul's. */
   form: z.string(),
   body: z.unknown(),
+  isProtected: z.boolean().optional(),
   /** IDs of the TTL checks that were passing. */
   passing: z.array(z.string()),
   /** True if the heartbeat deadlines are in the agent's state file. Otherwise, `passing` checks get a full TTL. */

@@ -78,6 +78,26 @@ describe('roster init with a subcommand', () => {
     expect(read()).not.toMatch(/COMPACTION|PASSWORD/);
   });
 
+  it.each([
+    ['--token-file @token --api 8500', '--api 8500 --api-require-token'],
+    ['--token-file @token --api /run/api.sock', '--api /run/api.sock'],
+    ['--api 8500', '--api 8500'],
+  ])('"agent %s" adds "%s" once', async (line, added) => {
+    const { path, init, read } = await createFixture();
+    writeFileSync(path('token'), generateSecret());
+    for (let run = 0; run < 2; run++) await init(`agent --endpoints h ${line}`);
+    expect(read()).toContain(`REGISTRATOR_FLAGS="--files /etc/roster/services.d ${added}"`);
+  });
+
+  it('does not lock the clients out of an existing API', async () => {
+    const { file, path, init, read } = await createFixture();
+    writeFileSync(path('token'), generateSecret());
+    writeFileSync(file, 'REGISTRATOR_FLAGS=--api 8500');
+    await init('agent --endpoints h --token-file @token --api 8500');
+    await expect(init('agent --endpoints h --token-file @token --api 8501')).rejects.toThrow('lock out');
+    expect(read()).not.toContain('--api-require-token');
+  });
+
   it("keeps the operator's settings, even with --force", async () => {
     const { file, init, read } = await createFixture();
     writeFileSync(file, '# mine\nETCDCTL_ENDPOINTS=old\nREGISTRATOR_FLAGS=--ttl 5\nOTHER=1');

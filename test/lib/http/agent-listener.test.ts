@@ -56,6 +56,11 @@ describe.each(listeners)('the %s HTTP listener', (_name, open) => {
       expect(Object.fromEntries(await Promise.all(statuses))).toEqual(hosts);
       expect(await fetchStatus(port, { host: localAddress, origin: `http://${localAddress}` })).toBe(200);
       expect(await fetchStatus(port, { host: localAddress, origin: 'http://page.example' })).toBe(403);
+      expect(await fetchStatus(port, { origin: 'null' })).toBe(403);
+      for (const site of ['cross-site', 'same-site']) {
+        expect(await fetchStatus(port, { 'sec-fetch-site': site, 'sec-fetch-dest': 'script' })).toBe(403);
+        expect(await fetchStatus(port, { 'sec-fetch-site': site, 'sec-fetch-dest': 'document' })).toBe(200);
+      }
     } finally {
       await close();
     }

@@ -10,6 +10,7 @@ import type { Credentials } from '../../../../client/transport/login.ts';
 import { isTransient, RosterError } from '../../../../core/errors.ts';
 import { ScheduledTask } from '../../../../lib/async/scheduled-task.ts';
 import { RequestError } from '../../../request-error.ts';
+import { isTrusted, markVerified } from '../../http/trust.ts';
 import { Caller, type KeyAccess } from './caller.ts';
 import { Grants } from './grants.ts';
 import { deriveIdentity, extractToken, isApiToken, parseCredentials } from './token.ts';
@@ -27,6 +28,8 @@ export interface CallerCacheOptions {
   readonly connect: (credentials: Credentials) => Client;
   /** Whether anonymous requests are denied. */
   readonly requireToken: boolean;
+  /** Whether the agent has credentials of its own. Without any, it has no permissions that a caller could borrow. */
+  readonly hasCredentials: boolean;
 }
 
 type AccessLister = () => Promise<readonly KeyAccess[]> | readonly KeyAccess[];
@@ -104,7 +107,31 @@ export class CallerCache {
       );
     }
     if (token === undefined || !this.#hasAuth) return this.#checkAnonymous(token);
-    const accesses = await listAccesses();
+    await this.#authorize(token, await listAccesses(), maxAgeMs);
+    markVerified(context);
+  }
+
+  /** Whether the caller would act with the agent's permissions, without having shown any of its own. */
+  isAnonymous(context: Context): boolean {
+    return this.#options.hasCredentials && !isTrusted(context);
+  }
+
+  /**
+   * Refuses an anonymous request, unless authentication is disabled. During an outage, the last known status applies.
+   * @throws RequestError
+   */
+  async refuseAnonymous(action: string): Promise<void> {
+    await this.#refreshAuthStatus();
+    if (this.#hasAuth === undefined) {
+      throw new RequestError(
+        500,
+        `No cluster leader: a request without a token cannot ${action} until the agent has connected to the cluster`,
+      );
+    }
+    if (this.#hasAuth) throw new RequestError(403, `Permission denied: a request without a token cannot ${action}`);
+  }
+
+  async #authorize(token: string, accesses: readonly KeyAccess[], maxAgeMs: number): Promise<void> {
     const { caller, grants } = this.#getOrConnect(token);
     const ageMs = grants.readAgeMs(accesses);
     if (ageMs !== undefined && ageMs < maxAgeMs && !caller.isRejected) return this.#recheckApiToken(token);

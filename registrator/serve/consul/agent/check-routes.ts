@@ -2,7 +2,7 @@
 import { Hono } from 'hono';
 import { CHECK_STATUSES, type CheckStatus } from '../../../../model/services/check-result.ts';
 import { waitForStore } from '../../../agent/store-wait.ts';
-import { fromRequest, type SourcedDefinition } from '../../../definitions/consul/form.ts';
+import { fromRequest } from '../../../definitions/consul/form.ts';
 import {
   type ConsulService,
   normalizeFieldNames,
@@ -16,6 +16,7 @@ import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import { readJson } from '../../http/body.ts';
 import { CHECK_FIELDS } from '../filter/fields.ts';
 import { consulJson, toHostCheckView } from '../protocol/views.ts';
+import type { RequestedDefinition } from './local-services.ts';
 import { type AgentRouteDeps, filterEntries } from './route-helpers.ts';
 import { toCheckViews } from './views.ts';
 
@@ -96,7 +97,7 @@ export function createCheckRoutes(deps: AgentRouteDeps): Hono {
 function editDefinition(
   { service, request }: RegisteredService,
   change: (definition: ConsulService) => ConsulService,
-): SourcedDefinition {
+): RequestedDefinition {
   if (service.consul === undefined) {
     throw new RequestError(
       409,
@@ -104,7 +105,7 @@ function editDefinition(
     );
   }
   const { definition, file } = fromRequest(request);
-  return { definition: change(definition), file };
+  return { definition: change(definition), file, isProtected: request.isProtected };
 }
 
 /** Heartbeating clients re-register when they see either of these messages. */

@@ -1,6 +1,7 @@
 /** Looks up this agent's services by their Consul IDs. */
 import type { RunningAgent } from '../../../agent/agent.ts';
 import { type SourcedDefinition, toRequest } from '../../../definitions/consul/form.ts';
+import type { RegistrationRequest } from '../../../definitions/native/registration.ts';
 import { RequestError } from '../../../request-error.ts';
 import { fullName } from '../../../service/service.ts';
 import type { HostChecks } from '../../../sources/api/host-checks.ts';
@@ -8,6 +9,8 @@ import type { Registrations } from '../../../sources/api/registrations.ts';
 import type { ApiSources } from '../../../sources/api/sources.ts';
 import { createConflictCheck } from '../../api/routes.ts';
 import type { LocalService } from './views.ts';
+
+export type RequestedDefinition = SourcedDefinition & Pick<RegistrationRequest, 'isProtected'>;
 
 export class LocalServices {
   readonly #agent: RunningAgent;
@@ -44,9 +47,12 @@ export class LocalServices {
   }
 
   /** Registers the service that `change` derives from the current state. */
-  async register(change: () => SourcedDefinition): Promise<void> {
+  async register(change: () => RequestedDefinition): Promise<void> {
     await this.#registrations.update(
-      () => toRequest(change()),
+      () => {
+        const requested = change();
+        return { ...toRequest(requested), isProtected: requested.isProtected };
+      },
       (registration) => {
         createConflictCheck(this.#agent, this.#registrations)(registration);
         const taken = registration.checks.find(({ id }) => this.#hostChecks.get(id) !== undefined);

@@ -10,6 +10,7 @@ import { RequestError } from '../../../request-error.ts';
 import { fullName } from '../../../service/service.ts';
 import { assertNotDenied, deregister } from '../../api/routes.ts';
 import { readJson } from '../../http/body.ts';
+import { isTrusted } from '../../http/trust.ts';
 import { SERVICE_FIELDS } from '../filter/fields.ts';
 import { createDisconnectSignal } from '../protocol/blocking-query-limiter.ts';
 import { getDatacenter } from '../protocol/datacenter.ts';
@@ -107,7 +108,7 @@ function createWriteRoutes({ agent, services, registrations }: AgentRouteDeps): 
     await services.register(() => {
       const previous = replaces ? undefined : registrations.findByAlias(definition.id);
       const checks = previous === undefined ? [] : fromRequest(previous.request).definition.checks;
-      return { definition: withChecks({ ...definition, checks }, definition.checks) };
+      return { definition: withChecks({ ...definition, checks }, definition.checks), isProtected: isTrusted(context) };
     });
     // Consul models maintenance mode as a check, so replacing the checks also ends maintenance.
     const replaced = replaces && registrations.findByAlias(definition.id);

@@ -37,14 +37,22 @@ export class NodeDraft {
    * key `undefined`.
    */
   readonly #edits = new Map<ListedInstance | undefined, AgentService | undefined>();
+  readonly #isTrusted: boolean;
   #checks: readonly CheckResult[];
+  #registered: AgentService | undefined;
 
-  constructor(name: string, facts: NodeFacts) {
+  constructor(name: string, facts: NodeFacts, isTrusted: boolean) {
+    this.#isTrusted = isTrusted;
     this.name = name;
     this.details = facts.external;
     this.#facts = facts;
     this.#storedInstances = facts.instances.filter((instance) => !facts.isLeased(instance));
     this.#checks = this.#storedInstances.find(({ host }) => host)?.host?.checks ?? facts.external?.checks ?? [];
+  }
+
+  /** The instance that the request defines, if any. */
+  get registered(): AgentService | undefined {
+    return this.#registered;
   }
 
   get edits(): InstanceEdit[] {
@@ -99,8 +107,13 @@ export class NodeDraft {
       );
     }
     const existing = this.#find(service.consul!.id);
-    const kept = { checks: existing?.consul?.checks ?? [], usesNodeAddress: !input.address || undefined };
-    this.#edits.set(existing, await withAddress(withDetails({ ...service, ...this.#ownership }, kept), address));
+    const kept = {
+      checks: existing?.consul?.checks ?? [],
+      usesNodeAddress: !input.address || undefined,
+      isProtected: this.#isTrusted || undefined,
+    };
+    this.#registered = await withAddress(withDetails({ ...service, ...this.#ownership }, kept), address);
+    this.#edits.set(existing, this.#registered);
   }
 
   async #moveInstances(address: string): Promise<void> {
@@ -122,7 +135,8 @@ export class NodeDraft {
     if (service === undefined || !this.#hasId(service, serviceId)) {
       throw new RequestError(500, `failed inserting check: Missing service registration on node "${this.name}"`);
     }
-    const { consul = { id: serviceId, meta: service.attrs, warningWeight: 1, checks: [] } } = service;
+    const { consul = { id: serviceId, meta: service.attrs, warningWeight: 1, checks: [], isProtected: true } } =
+      service;
     this.#edits.set(existing, withDetails({ ...service, consul }, { checks: addCheck(consul.checks, result) }));
   }
 

@@ -21,6 +21,8 @@ import { InvalidRouteLogger } from '../../../service/invalid-routes.ts';
 import type { AgentService } from '../../../service/service.ts';
 import { withPermittedLayouts } from '../../../write/permissions/permitted-layouts.ts';
 import { SerialQueue } from '../../http/pacer.ts';
+import { isTrusted } from '../../http/trust.ts';
+import { describeChange, findRefusedRegistration, hasRoutes } from '../access/anonymous.ts';
 import type { Caller } from '../access/caller.ts';
 import type { CallerCache } from '../access/callers.ts';
 import { listLayoutAccesses, listServiceAccesses } from '../access/service-keys.ts';
@@ -75,7 +77,7 @@ export class ExternalWriter {
     const { nodes, callers, layouts, log } = this.#deps;
     const name = nodes.get(node)?.name ?? node;
     const facts = nodes.gatherFacts(name);
-    const draft = new NodeDraft(name, facts);
+    const draft = new NodeDraft(name, facts, isTrusted(context));
     await change(draft);
     const { edits, details } = draft;
     const [before, after] = [facts.external, details].map((each) => each && serializeExternalNode(each));
@@ -89,6 +91,10 @@ export class ExternalWriter {
       context,
       isNodeChanged && affected.length === 0 ? listLayoutAccesses(layouts, true) : affected,
     );
+    if (caller === undefined && callers.isAnonymous(context)) {
+      const action = await this.#findRefusal(draft, [...edits, ...nodeInstances]);
+      if (action !== undefined) await callers.refuseAnonymous(action);
+    }
     for (const edit of edits) {
       if (!(await withPermittedLayouts(layouts, (permitted) => this.#writeInstance(edit, permitted, caller))))
         return false;
@@ -104,6 +110,13 @@ export class ExternalWriter {
     if (edits.length === 0) throw new RequestError(403, `Permission denied: ${reason}`);
     log.warn({ node: name, reason }, 'cannot update an external node; only its instances were updated');
     return true;
+  }
+
+  async #findRefusal({ name, registered }: NodeDraft, edits: readonly InstanceEdit[]): Promise<string | undefined> {
+    const existing = edits.flatMap(({ before }) => before ?? []);
+    const closed = existing.find((each) => each.consul === undefined || each.consul.isProtected || hasRoutes(each));
+    if (closed !== undefined) return describeChange(closed);
+    return registered && findRefusedRegistration(registered, name, [formatOrigin(name)], this.#deps);
   }
 
   /** Consul would rename the node, which cannot be done atomically here. */

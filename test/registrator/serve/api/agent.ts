@@ -73,7 +73,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
   const nodes = catalog && new NodeDirectory(catalog, { client, local: agent.node, log });
   if (reporter !== undefined) agent.node.reportTo(reporter);
   const connect = (credentials: object) => new Client({ endpoints, ...credentials });
-  const callers = new CallerCache(client, { connect, requireToken: false });
+  const callers = new CallerCache(client, { connect, requireToken: false, hasCredentials: login !== '' });
   callers.start();
   const { layouts = [] } = rest;
   const waits = new BlockingQueryLimiter();
@@ -95,7 +95,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
   if (parts !== undefined) extraRoutes.route('/', createCatalogRoutes(parts));
   if (parts !== undefined) extraRoutes.route('/', createExternalRoutes({ ...parts, client, layouts, log }));
   if (kv !== undefined) extraRoutes.route('/', kv.routes);
-  const guard = createRouteGuard({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  const guard = createRouteGuard({ agent, sources, callers, client, layouts, catalogRoot: catalog?.root });
   const hasLeader = createLeaderCheck(agent, client, layouts);
   const http = await serveApi(agent, sources, api, extraRoutes, {
     datacenter: rest.datacenter,

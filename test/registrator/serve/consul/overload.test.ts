@@ -15,7 +15,7 @@ function createSender(): (code?: ErrorCode) => Promise<number> {
     txn: () => (failure === undefined ? Promise.resolve({}) : Promise.reject(rosterError(failure))),
     close() {},
   } as unknown as Client;
-  const callers = new CallerCache(store, { connect: () => store, requireToken: true });
+  const callers = new CallerCache(store, { connect: () => store, requireToken: true, hasCredentials: false });
   onTestFinished(() => callers.close());
   const app = new Hono().onError(toErrorResponse).get('/', async (context) => {
     await callers.checkLocal(context, () => []);
