@@ -2,12 +2,14 @@
  * HTTP endpoints for a running renderer: /health, /ready, /metrics and /status. The renderer's hooks update the
  * counters.
  */
+import type { IncomingMessage } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { formatHoldMetrics, type HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
+import { isLocalRequest } from '../../lib/http/peer.ts';
 import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
@@ -16,21 +18,8 @@ import type { SiteCertificateReport } from '../routes/https/site-certificates.ts
 import type { TrafficMonitor } from '../traffic/traffic-monitor.ts';
 import { addCertificateMetrics } from './certificate-metrics.ts';
 import { parseListenFlag } from './settings.ts';
+import { hideMessages, type StatusReport } from './status-report.ts';
 import { addTrafficMetrics } from './traffic-metrics.ts';
-
-/** The response of `/status`, which `roster confd status` prints. */
-export interface StatusReport {
-  /** The newest revision reflected in any target. */
-  revision: number;
-  resources: readonly ResourceStatus[];
-  /** Invalid resource files. */
-  files: readonly { file: string; error: string }[];
-  /** Why the files may be out of date, for example because the store is unreachable. */
-  trouble?: string | undefined;
-  readers: Readers;
-  /** Present while expired instances are held. */
-  holds?: readonly HoldStatus[];
-}
 
 /** The part of the renderer that the monitor uses. */
 export interface MonitoredRenderer {
@@ -217,10 +206,13 @@ export class Monitor {
   /** Rejects with a {@link UsageError} if the address cannot be used. */
   async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
     const handler = createRouter({
-      '/health': (url) => json(reportHealth(url, this.#getReaders(), this.#trouble)),
+      '/health': (url, request) => {
+ const { readers, trouble } = this.#buildReportFor(request);
+ return json(reportHealth(url, readers, trouble));
+ },
       '/ready': () => this.#serveReadiness(),
       '/metrics': () => this.#serveMetrics(),
-      '/status': () => json(this.#buildReport()),
+      '/status': (_url, request) => json(this.#buildReportFor(request)),
     });
     const listener = await listenHttp(handler, parseListenFlag(address), { allowedHosts }).catch((error: unknown) => {
       throw new UsageError(`--listen: ${toErrorMessage(error)}`);
@@ -236,6 +228,10 @@ export class Monitor {
     const revision = Math.max(0, ...resources.map((resource) => resource.revision));
     const [trouble, holds] = [this.#trouble, this.#renderer?.holds ?? []];
     return { revision, resources, files, trouble, readers: this.#getReaders(), ...(holds.length > 0 && { holds }) };
+  }
+
+  #buildReportFor(request: IncomingMessage): StatusReport {
+    return isLocalRequest(request) ? this.#buildReport() : hideMessages(this.#buildReport());
   }
 
   #getReaders(): Readers {

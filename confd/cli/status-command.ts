@@ -2,8 +2,8 @@
 import { request } from 'node:http';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
-import type { StatusReport } from './monitor.ts';
 import { parseListenFlag, readSettings } from './settings.ts';
+import type { StatusReport } from './status-report.ts';
 
 const RESPONSE_TIMEOUT_MS = 5_000;
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;

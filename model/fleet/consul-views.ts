@@ -1,7 +1,7 @@
 /** Nodes, instances and checks in the form of Consul's catalog and health endpoints. Templates see the same values. */
 
 import type { CatalogInstance } from '../holds/tracked-instance.ts';
-import type { CheckResult } from '../services/check-result.ts';
+import { type CheckResult, hideCommandOutput } from '../services/check-result.ts';
 import {
   listNodeChecks,
   listServiceChecks,
@@ -142,7 +142,7 @@ function toCheckView(check: CheckResult, node: CatalogNode, instance?: CatalogIn
     Name: check.name,
     Status: check.status,
     Notes: check.notes,
-    Output: check.output,
+    Output: hideCommandOutput(check).output,
     ServiceID: instance === undefined ? '' : resolveConsulId(instance),
     ServiceName: instance?.name ?? '',
     ServiceTags: instance?.tags ?? [],

@@ -40,3 +40,8 @@ export function parseCheckResults(value: unknown): CheckResult[] | undefined {
 export function findWorstStatus(checks: readonly Pick<CheckResult, 'status'>[]): CheckStatus {
   return CHECK_STATUSES.findLast((candidate) => checks.some(({ status }) => status === candidate)) ?? 'passing';
 }
+
+/** For callers on other hosts, because a command may print secrets. */
+export function hideCommandOutput(check: CheckResult): CheckResult {
+  return check.type === 'script' ? { ...check, output: '' } : check;
+}

@@ -83,7 +83,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Files on {{ $labels.instance }} failed to render, validate or reload (count: {{ $value }})"
-          description: The service may still be using its previous configuration. Run `roster confd status --listen {{ $labels.instance }}` to see the errors.
+          description: The service may still be using its previous configuration. Run `roster confd status --listen {{ $labels.instance }}` on that host to see the errors.
       - alert: RosterReloadPending
         expr: roster_confd_targets{state="reload_pending"} > 0
         for: 5m

@@ -11,7 +11,8 @@ import { RequestError } from '../../request-error.ts';
 import { type AgentService, fullName } from '../../service/service.ts';
 import { REGISTRATIONS_MAX, type RegisteredService, type Registrations } from '../../sources/api/registrations.ts';
 import { readJson } from '../http/body.ts';
-import { isTrusted } from '../http/trust.ts';
+import { viewCheck, viewService } from '../http/check-output.ts';
+import { isLocal, isTrusted } from '../http/trust.ts';
 
 /** Maximum length of reported check output, in characters. */
 export const OUTPUT_CHARS_MAX = 4_096;
@@ -32,15 +33,15 @@ export function createServiceRoutes(agent: RunningAgent, registrations: Registra
     const registered = await registrations.register('api', body, validate, isTrusted(context));
     const status = await waitForStatus(registered.service.name);
     assertNotDenied(agent, registered.service.name);
-    return jsonResponse(context, toServiceResponse(agent, registered), status);
+    return jsonResponse(context, toServiceResponse(context, agent, registered), status);
   });
   app.get('/services/:name/:id', (context) => {
     const { name, id } = context.req.param();
     const registered = registrations.get(`${name}/${id}`);
-    if (registered !== undefined) return jsonResponse(context, toServiceResponse(agent, registered));
+    if (registered !== undefined) return jsonResponse(context, toServiceResponse(context, agent, registered));
     const service = agent.services().get(`${name}/${id}`);
     if (service === undefined) return context.text(`service ${name}/${id} not found\n`, 404);
-    const { checks: _checks, ...fields } = service;
+    const { checks: _checks, ...fields } = viewService(context, service);
     return jsonResponse(context, fields);
   });
   app.delete('/services/:name/:id', async (context) => {
@@ -119,11 +120,14 @@ function jsonResponse(context: Context, value: object, status: 200 | 202 = 200):
   return context.body(`${JSON.stringify(value)}\n`, status, { 'content-type': 'application/json' });
 }
 
-function toServiceResponse(agent: RunningAgent, { service, checks }: RegisteredService): object {
+function toServiceResponse(context: Context, agent: RunningAgent, { service, checks }: RegisteredService): object {
   // Omit `failures`, because the checks below already include the reasons.
-  const { checks: _checks, failures: _failures, ...fields } = agent.services().get(fullName(service)) ?? service;
+  const { checks: _checks, failures: _failures, ...fields } = viewService(context, agent.services().get(fullName(service)) ?? service);
   return {
     ...fields,
-    checks: checks.map(({ id, check, status, output }) => ({ id, probe: check.probe.text, status, output })),
+    checks: checks.map(({ check: { probe }, result }) => {
+ const { id, status, output } = viewCheck(context, result);
+ return { id, probe: isLocal(context) ? probe.text : (probe.title ?? probe.text), status, output };
+}),
   };
 }

@@ -15,6 +15,7 @@ import {
 import { REPORTED_FAILURE_MESSAGE } from '../../../health-checks/heartbeats.ts';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { waitForStore } from '../../agent/store-wait.ts';
+import { viewService } from '../http/check-output.ts';
 import { type ComponentCounters, createAgentMetrics } from './metrics.ts';
 
 /** Maximum length of the reason in a heartbeat. */
@@ -71,7 +72,8 @@ export function createMonitoringRoutes(
     return context.body(text, 200, { 'content-type': metrics.contentType });
   });
   app.get('/services', (context) => {
-    return context.json([...agent.services().values()].map(({ checks: _checks, ...service }) => service));
+    const services = [...agent.services().values()].map((service) => viewService(context, service));
+    return context.json(services.map(({ checks: _checks, ...service }) => service));
   });
   if (counts.kubernetes !== undefined) {
     // A change made here would affect only this replica.

@@ -14,6 +14,7 @@ import { fullName } from '../../../service/service.ts';
 import type { RegisteredService } from '../../../sources/api/registrations.ts';
 import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
 import { readJson } from '../../http/body.ts';
+import { viewCheck } from '../../http/check-output.ts';
 import { CHECK_FIELDS } from '../filter/fields.ts';
 import { consulJson, toHostCheckView } from '../protocol/views.ts';
 import type { RequestedDefinition } from './local-services.ts';
@@ -28,8 +29,8 @@ export function createCheckRoutes(deps: AgentRouteDeps): Hono {
   app.get('/agent/checks', (context) => {
     const { hostname } = registrations;
     const views = [
-      ...services.listAll().flatMap((entry) => toCheckViews(entry, hostname)),
-      ...hostChecks.all('result').map((check) => toHostCheckView(hostname, check)),
+      ...services.listAll().flatMap((entry) => toCheckViews(context, entry, hostname)),
+      ...hostChecks.all('result').map((check) => toHostCheckView(hostname, viewCheck(context, check))),
     ];
     return consulJson(
       context,

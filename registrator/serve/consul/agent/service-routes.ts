@@ -10,7 +10,8 @@ import { RequestError } from '../../../request-error.ts';
 import { fullName } from '../../../service/service.ts';
 import { assertNotDenied, deregister } from '../../api/routes.ts';
 import { readJson } from '../../http/body.ts';
-import { isTrusted } from '../../http/trust.ts';
+import { viewCheck } from '../../http/check-output.ts';
+import { isLocal, isTrusted } from '../../http/trust.ts';
 import { SERVICE_FIELDS } from '../filter/fields.ts';
 import { createDisconnectSignal } from '../protocol/blocking-query-limiter.ts';
 import { getDatacenter } from '../protocol/datacenter.ts';
@@ -75,8 +76,8 @@ function createHealthRoutes({ services, registrations, hostChecks }: AgentRouteD
     AggregatedStatus: aggregateStatus(entry),
     Service: toAgentServiceView(entry, getDatacenter(context)),
     Checks: [
-      ...hostChecks.all('result').map((check) => toHostCheckView(registrations.hostname, check)),
-      ...toCheckViews(entry, registrations.hostname),
+      ...hostChecks.all('result').map((check) => toHostCheckView(registrations.hostname, viewCheck(context, check))),
+      ...toCheckViews(context, entry, registrations.hostname),
     ],
   });
   const respond = (context: Context, status: Status, body: object): Response => {
@@ -132,9 +133,10 @@ function createWriteRoutes({ agent, services, registrations }: AgentRouteDeps): 
     await agent.reload();
     await waitForStore(agent);
     const errors = [...agent.definitionErrors(), ...agent.writes.denials.values()];
-    if (errors.length > 0)
-      throw new RequestError(500, `some definitions were not loaded:\n${errors.slice(0, ERRORS_SHOWN_MAX).join('\n')}`);
-    return context.body(null);
+    if (errors.length === 0) return context.body(null);
+    // An error may quote the file.
+    const details = isLocal(context) ? `:\n${errors.slice(0, ERRORS_SHOWN_MAX).join('\n')}` : "; see the agent's log";
+    throw new RequestError(500, `some definitions were not loaded${details}`);
   });
   return app;
 }

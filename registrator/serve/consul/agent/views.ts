@@ -1,5 +1,6 @@
 /** Converts this agent's services and checks to the JSON format of Consul's agent API. */
 
+import type { Context } from 'hono';
 import { toTaggedAddressesView } from '../../../../model/fleet/consul-views.ts';
 import { type CheckResult, type CheckStatus, findWorstStatus } from '../../../../model/services/check-result.ts';
 import {
@@ -12,6 +13,7 @@ import {
 import { parseWeightAttribute } from '../../../../model/services/instance.ts';
 import type { AgentService } from '../../../service/service.ts';
 import type { RegisteredService } from '../../../sources/api/registrations.ts';
+import { viewCheck, viewService } from '../../http/check-output.ts';
 import { toHostCheckView } from '../protocol/views.ts';
 
 /** A service on this agent. `registered` is undefined for containers and services from native files. */
@@ -36,10 +38,10 @@ export function toAgentServiceView({ service }: LocalService, datacenter: string
 }
 
 /** Unlike the catalog's checks, these include the latest output. */
-export function toCheckViews({ service, registered }: LocalService, node: string): { readonly CheckID: string }[] {
+export function toCheckViews(context: Context, { service, registered }: LocalService, node: string): { readonly CheckID: string }[] {
   const owner = { ServiceID: resolveConsulId(service), ServiceName: service.name, ServiceTags: service.tags };
-  const checks = [...(registered?.checks ?? []).map(({ result }) => result), ...buildStateChecks(service)];
-  return checks.map((check) => ({ ...toHostCheckView(node, check), ...owner }));
+  const checks = [...(registered?.checks ?? []).map(({ result }) => result), ...buildStateChecks(viewService(context, service))];
+  return checks.map((check) => ({ ...toHostCheckView(node, viewCheck(context, check)), ...owner }));
 }
 
 export function aggregateStatus({ service, registered }: LocalService): CheckStatus | 'maintenance' {
