@@ -25,6 +25,7 @@ import type { StagedFileCleaner } from './stale-stages.ts';
 import {
   createMarker,
   createParentDirectory,
+  ExposedSecretError,
   exists,
   type FileAttributes,
   hasAttributes,
@@ -83,6 +84,7 @@ export interface StagedFile {
   readonly content: Buffer | undefined;
   /** The current and new content, in a form that is safe to display. */
   readonly shown: { readonly before: Buffer | undefined; readonly after: Buffer | undefined };
+  readonly hasSecret: boolean;
   readonly place: TargetSpec;
   readonly current: TargetState;
   /** Undefined if there is nothing to write. */
@@ -171,7 +173,16 @@ export class TargetFile {
     }
     this.#replacesUnverified = unproven;
     this.#wasPending = current.reloadPending;
-    const file = { content, shown, place, current, keepsPrevious, unproven, path: undefined };
+    const file = {
+      content,
+      shown,
+      hasSecret: sealed !== undefined,
+      place,
+      current,
+      keepsPrevious,
+      unproven,
+      path: undefined,
+    };
     if (!current.inSync) {
       enforceSizeLimit(this.#resource, current.content, content);
       enforceNonEmptyContent(current.content, content, outside);
@@ -227,11 +238,16 @@ export class TargetFile {
     if (keepsPrevious || needsReload) await syncDirectory(dirname(dest));
   }
 
-  async swap({ content, place, current, path }: StagedFile): Promise<void> {
+  async swap({ content, hasSecret, place, current, path }: StagedFile): Promise<void> {
     if (current.inSync || this.#settings.noop) return;
     this.#isSwapped = true;
     if (path === undefined || content === undefined) await removeTarget(place.dest);
-    else await swapTarget(path, place, content);
+    else {
+      await swapTarget(path, { ...place, hasSecret }, content).catch((error: unknown) => {
+        if (error instanceof ExposedSecretError) this.#isSwapped = false;
+        throw error;
+      });
+    }
     this.#history.recordWrite();
     if (content !== undefined) await this.#verifyAttributes(place);
   }

@@ -187,13 +187,25 @@ async function fsyncDirectory(directory: string): Promise<void> {
   }
 }
 
+type SwapSpec = TargetSpec & { readonly hasSecret?: boolean };
+
+/** Thrown before the target has changed. */
+export class ExposedSecretError extends Error {}
+
 /**
  * Overwrites a target that cannot be replaced by a rename, such as a file that is bind-mounted into a container. This
  * is not atomic, so the content is read back to verify it.
  */
-async function overwrite({ dest, mode, uid, gid }: TargetSpec, content: Buffer): Promise<void> {
+async function overwrite({ dest, mode, uid, gid, hasSecret }: SwapSpec, content: Buffer): Promise<void> {
   const file = await open(dest, fsConstants.O_RDWR | O_NOFOLLOW);
   try {
+    // Tightening the mode instead could lock out the service, which often runs as another user in another container.
+    if (hasSecret && mode === undefined && ((await file.stat()).mode & fsConstants.S_IROTH) !== 0) {
+      throw new ExposedSecretError(
+        `${dest} would contain a secret, but it is a mounted file that all users can read; run "chmod o-r" on it, ` +
+          'or set mode in the template resource',
+      );
+    }
     // The content matters more, so ignore failures here. The caller verifies the resulting attributes.
     if (uid !== undefined || gid !== undefined) await file.chown(uid ?? -1, gid ?? -1).catch(() => {});
     if (mode !== undefined) await file.chmod(mode).catch(() => {});
@@ -214,7 +226,7 @@ async function overwrite({ dest, mode, uid, gid }: TargetSpec, content: Buffer):
  */
 export async function swapTarget(
   staged: string,
-  target: string | TargetSpec,
+  target: string | SwapSpec,
   content: Buffer,
   move = rename,
 ): Promise<void> {

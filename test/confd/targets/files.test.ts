@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { lstat, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises';
+import { chmod, lstat, mkdir, mkdtemp, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -435,6 +435,23 @@ describe('a target file', () => {
     expect(await readFile(dest, 'utf8')).toBe('new');
     expect((await lstat(dest)).ino).toBe(ino);
     expect(await readdir(directory)).toEqual(['out']);
+  });
+
+  it.each([
+    [0o644, undefined, 'old'],
+    [0o640, undefined, 'secret'],
+    [0o644, 0o644, 'secret'],
+  ])('if mounted with mode %o, and the resource sets %o, contains "%s"', async (existing, mode, expected) => {
+    const dest = join(directory, 'out');
+    await writeFile(dest, 'old');
+    await chmod(dest, existing);
+    const [spec, content] = [{ dest, mode, uid: undefined, gid: undefined, hasSecret: true }, Buffer.from('secret')];
+    const staged = await stageFile(spec, await inspectTarget(spec, content), content);
+    const swap = swapTarget(staged, spec, content, () =>
+      Promise.reject(Object.assign(new Error('busy'), { code: 'EBUSY' })),
+    );
+    await (expected === 'old' ? expect(swap).rejects.toThrow('all users can read') : swap);
+    expect([await readFile(dest, 'utf8'), (await lstat(dest)).mode & 0o777]).toEqual([expected, existing]);
   });
 
   it('is never visible partially written', async () => {
