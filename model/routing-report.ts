@@ -28,12 +28,21 @@ export interface RefusedRoute {
   readonly reason: string;
 }
 
+/** An instance whose routes are not served, because another user's service holds its address. */
+export interface TakenAddress {
+  readonly service: string;
+  readonly id: string;
+  readonly reason: string;
+}
+
 export interface RoutingReport {
   readonly policy: RoutePolicy;
   /** Routes that answer 503 because their last instance has left. `route` is in the form of `formatRoute`. */
   readonly retained: readonly { readonly route: string; readonly service: string }[];
   /** Routes whose upstream includes `count` held instances. The store no longer has their declarations. */
   readonly held: readonly { readonly route: string; readonly service: string; readonly count: number }[];
+  /** Omitted if there is none. */
+  readonly taken?: readonly TakenAddress[] | undefined;
   /** Omitted if the renderer does not probe. */
   readonly unserved?: readonly UnservedHost[] | undefined;
   readonly refused: readonly RefusedRoute[];
@@ -49,7 +58,7 @@ export interface RoutingReport {
 
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
-  const { policy, retained, held, unserved = [], refused } = value;
+  const { policy, retained, held, taken = [], unserved = [], refused } = value;
   const { certificateProblems, certificates, includeProblems = [], outdatedTemplate } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);
@@ -61,6 +70,8 @@ export function isRoutingReport(value: unknown): value is RoutingReport {
     retained.every(isDeclaration) &&
     Array.isArray(held) &&
     held.every((item) => isDeclaration(item) && Number.isSafeInteger(item.count)) &&
+    Array.isArray(taken) &&
+    taken.every((item) => isObject(item) && [item.service, item.id, item.reason].every(isString)) &&
     Array.isArray(unserved) &&
     unserved.every((item) => isObject(item) && [item.host, item.reason].every(isOptionalString)) &&
     Array.isArray(refused) &&

@@ -207,9 +207,9 @@ export class Monitor {
   async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
     const handler = createRouter({
       '/health': (url, request) => {
- const { readers, trouble } = this.#buildReportFor(request);
- return json(reportHealth(url, readers, trouble));
- },
+        const { readers, trouble } = this.#buildReportFor(request);
+        return json(reportHealth(url, readers, trouble));
+      },
       '/ready': () => this.#serveReadiness(),
       '/metrics': () => this.#serveMetrics(),
       '/status': (_url, request) => json(this.#buildReportFor(request)),

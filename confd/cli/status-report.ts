@@ -23,7 +23,10 @@ export interface StatusReport {
 export function hideMessages({ resources, files, trouble, readers, ...rest }: StatusReport): StatusReport {
   return {
     ...rest,
-    resources: resources.map(({ error, ...status }) => ({ ...status, error: error && { stage: error.stage, message: HIDDEN } })),
+    resources: resources.map(({ error, ...status }) => ({
+      ...status,
+      error: error && { stage: error.stage, message: HIDDEN },
+    })),
     files: files.map(({ file }) => ({ file, error: `${file}: ${HIDDEN}` })),
     trouble: trouble && `the renderer has a problem; ${HIDDEN}`,
     readers: Object.fromEntries(

@@ -4,6 +4,7 @@ import type { Logger } from '../../lib/log/log.ts';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
+import { AddressHolders, listTakenAddresses } from '../../model/routes/address-holders.ts';
 import {
   type Claim,
   collectClaims,
@@ -15,9 +16,15 @@ import { DEFAULT_POLICY, isInDomains } from '../../model/routes/policy.ts';
 import { formatRoute, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
 import { arrangeSites } from '../../model/routes/sites.ts';
 import { buildRouteTable, type RouteTable } from '../../model/routes/table.ts';
-import { REPORTED_ITEMS_MAX, type RoutePolicy, type RoutingReport } from '../../model/routing-report.ts';
+import {
+  REPORTED_ITEMS_MAX,
+  type RoutePolicy,
+  type RoutingReport,
+  type TakenAddress,
+} from '../../model/routing-report.ts';
 import type { CertificateSet, RoutedSite } from '../templates/sources/routes.ts';
 import { type HttpsOptions, SiteCertificates } from './https/site-certificates.ts';
+import { InstanceUsers, type UserLookup } from './instance-users.ts';
 import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';
@@ -29,6 +36,8 @@ export interface RouteCatalogOptions extends HttpsOptions {
   readonly stateDir?: string;
   /** The port on which the proxy is asked whether it serves the routes. */
   readonly probePort?: number | undefined;
+  /** Without it, no instance has a known user. */
+  readonly lookUpUsers?: UserLookup | undefined;
 }
 
 /** The part of the service catalog that routes need. */
@@ -66,6 +75,10 @@ export class RouteCatalog {
   readonly #problemLog: ProblemLog<RouteProblem>;
   /** Cached per service until it changes. */
   readonly #claims = new Map<string, ServiceClaims>();
+  readonly #users: InstanceUsers;
+  /** Undefined until a template uses routes. */
+  #holders: AddressHolders | undefined;
+  #taken: readonly TakenAddress[] = [];
   #summary: Pick<RoutingReport, 'retained' | 'held'> = { retained: [], held: [] };
   #refusals: Refusals = new Map();
   #table: RouteTable | undefined;
@@ -73,11 +86,13 @@ export class RouteCatalog {
   #loading: Promise<void> | undefined;
 
   constructor(source: InstanceSource, options: RouteCatalogOptions, log: Logger, { onChange, onProbe }: RouteListener) {
-    const { policy = DEFAULT_POLICY, stateDir, probePort, isPreview = false } = options;
+    const { policy = DEFAULT_POLICY, stateDir, probePort, isPreview = false, lookUpUsers = async () => [] } = options;
     this.#source = source;
     this.#policy = policy;
     this.notifyChange = onChange;
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
+    const listContenders = () => this.#holders?.contests.flatMap(({ holder, claimant }) => [holder, claimant]) ?? [];
+    this.#users = new InstanceUsers(lookUpUsers, listContenders, onChange);
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
     const onRouteProbe = (): void => {
       onProbe();
@@ -92,7 +107,8 @@ export class RouteCatalog {
 
   get report(): Omit<RoutingReport, 'refused'> {
     const certificates = this.https?.report ?? { certificateProblems: [] };
-    return { policy: this.#policy, ...this.#summary, unserved: this.#probe?.unserved, ...certificates };
+    const taken = this.#taken.length === 0 ? {} : { taken: this.#taken.slice(0, REPORTED_ITEMS_MAX) };
+    return { policy: this.#policy, ...this.#summary, ...taken, unserved: this.#probe?.unserved, ...certificates };
   }
 
   /** That of the last render, with the problems of its sites. */
@@ -116,22 +132,30 @@ export class RouteCatalog {
   /** Returns false if {@link load} has to run first. */
   request(): boolean {
     if (this.#status === 'unused') this.#status = 'requested';
-    return this.#status === 'loaded';
+    return this.#status === 'loaded' && this.#users.isLoaded;
   }
 
   async load(): Promise<void> {
     if (this.#status === 'unused') return;
     this.#loading ??= Promise.all([this.#memory.load(), this.https?.start()]).then(() => {
       this.#status = 'loaded';
+      this.#holders = new AddressHolders();
+      for (const name of this.#source.names()) this.#updateHolders(name);
     });
     await this.#loading;
+    await this.#users.load();
   }
 
   invalidate(name: string): void {
     this.#claims.delete(name);
+    // Templates follow only the services that have routes.
+    if (this.#updateHolders(name) && !this.#source.select(name).some(declaresRoutes)) this.notifyChange();
   }
 
   read(includeHeld: boolean): ServedRoutes {
+    const taken = listTakenAddresses(this.#holders?.contests ?? [], (instance) => this.#users.find(instance));
+    for (const { service } of [...this.#taken, ...taken]) this.#claims.delete(service);
+    this.#taken = taken;
     const names = this.#source.names();
     const full = this.#buildTable(names.map((name) => this.#getClaims(name)));
     this.#memory.update(full.routes);
@@ -158,7 +182,13 @@ export class RouteCatalog {
 
   async close(): Promise<void> {
     await this.#loading;
-    await Promise.all([this.#memory.close(), this.https?.close(), this.#probe?.close()]);
+    await Promise.all([this.#memory.close(), this.#users.close(), this.https?.close(), this.#probe?.close()]);
+  }
+
+  #updateHolders(name: string): boolean {
+    if (this.#holders === undefined) return false;
+    const registered = this.#source.select(name).filter((instance) => !instance.held);
+    return this.#holders.update(name, [...registered, ...this.#source.listHeld(name)]);
   }
 
   #buildTable(claims: readonly ServiceClaims[]): RouteTable {
@@ -174,7 +204,7 @@ export class RouteCatalog {
   #collect(name: string, held: readonly CatalogInstance[]): ServiceClaims {
     const registered = this.#source.select(name).filter((instance) => !instance.held);
     const instances = [...registered, ...held].filter(declaresRoutes);
-    return collectClaims(name, instances, this.#policy);
+    return collectClaims(name, instances, this.#policy, this.#taken);
   }
 
   /** A route is a filter, so an instance can be held for one of its routes and replaced in another. */

@@ -16,7 +16,10 @@ type Handler = (url: string, request: IncomingMessage) => Reply | Promise<Reply>
 /** Selects a route by path, for any method. The route gets the URL with its query. */
 export function createRouter(routes: Record<string, Handler>): RequestListener {
   const notFound = json({ error: `not found; available endpoints: ${Object.keys(routes).join(', ')}` }, 404);
-  const dispatch = async (request: IncomingMessage): Promise<Reply> => { const { url = '/' } = request; return routes[url.split('?')[0]!]?.(url, request) ?? notFound; };
+  const dispatch = async (request: IncomingMessage): Promise<Reply> => {
+    const { url = '/' } = request;
+    return routes[url.split('?')[0]!]?.(url, request) ?? notFound;
+  };
   return (request, response) => {
     dispatch(request).then(
       ({ status = 200, type, body }) => response.writeHead(status, { 'content-type': type }).end(body),

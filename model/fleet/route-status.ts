@@ -240,11 +240,11 @@ function evaluateRouting(
   routing: RoutingReport,
   registered: ReadonlyMap<string, readonly RoutedInstance[]>,
 ): Finding[] {
-  const { policy, held } = routing;
+  const { policy, held, taken } = routing;
   const heldByService = groupBy(held, ({ service }) => service);
   const claims = [...new Set([...registered.keys(), ...heldByService.keys()])].map((name) => {
     const standIns = (heldByService.get(name) ?? []).map(({ route }) => createHeldStandIn(route));
-    return collectClaims(name, [...(registered.get(name) ?? []), ...standIns], policy);
+    return collectClaims(name, [...(registered.get(name) ?? []), ...standIns], policy, taken);
   });
   const retained = routing.retained.flatMap(({ route: text, service }) => {
     const route = parseRouteOrPlaceholder(text);

@@ -25,8 +25,11 @@ export function canonicalizeAddress(ip: string): string {
   return ip.includes(':') ? new URL(`http://[${ip}]`).hostname.slice(1, -1) : ip;
 }
 
+/** Returns the same text for all the spellings of an address, including those that embed IPv4 in IPv6. */
+export const normalizeAddress = (ip: string): string => unwrapIpv4(canonicalizeAddress(ip));
+
 export function classifyAddress(text: string): AddressClass {
-  const ip = unwrapIpv4(canonicalizeAddress(text));
+  const ip = normalizeAddress(text);
   if (ip === '::1' || ip.startsWith('127.')) return 'loopback';
   return RESERVED_IPV4.test(ip) || RESERVED_IPV6.test(ip) || METADATA_ADDRESSES.has(ip) ? 'reserved' : 'routable';
 }

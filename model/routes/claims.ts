@@ -1,6 +1,6 @@
-/** Collects what one service's instances declare. The result does not depend on other services. */
+/** Collects what one service's instances declare. */
 import { compareCodeUnits, groupBy } from '../grouping.ts';
-import type { RoutePolicy } from '../routing-report.ts';
+import type { RoutePolicy, TakenAddress } from '../routing-report.ts';
 import { isUsable } from '../services/catalog.ts';
 import type { Instance } from '../services/instance.ts';
 import { mergeOptions, NO_OPTIONS } from './options.ts';
@@ -55,7 +55,9 @@ export function collectClaims(
   service: string,
   instances: Iterable<RoutedInstance>,
   policy: RoutePolicy,
+  taken: readonly TakenAddress[] = [],
 ): ServiceClaims {
+  const takenReasons = new Map(taken.flatMap((each) => (each.service === service ? [[each.id, each.reason]] : [])));
   const declarations: Declaration[] = [];
   const problems = new Map<string, RouteProblem>();
   const report = (route: string, kind: RouteProblem['kind'], reason: string): void =>
@@ -65,7 +67,10 @@ export function collectClaims(
     for (const { text, reason, placeholder } of invalid)
       report(excerpt(text), 'invalid', placeholder ? `${reason}; ${PLACEHOLDER_EFFECT}` : reason);
     for (const route of [...routes, ...invalid.flatMap(({ placeholder }) => placeholder ?? [])]) {
-      const rejection = findRouteRejection(policy, service, route) ?? findInstanceRejection(policy, instance);
+      const rejection =
+        findRouteRejection(policy, service, route) ??
+        findInstanceRejection(policy, instance) ??
+        takenReasons.get(instance.id);
       if (rejection === undefined) declarations.push({ route, instance });
       else if (!route.options?.isInvalid) report(formatRoute(route), 'rejected', rejection);
     }

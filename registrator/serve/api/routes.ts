@@ -122,12 +122,16 @@ function jsonResponse(context: Context, value: object, status: 200 | 202 = 200):
 
 function toServiceResponse(context: Context, agent: RunningAgent, { service, checks }: RegisteredService): object {
   // Omit `failures`, because the checks below already include the reasons.
-  const { checks: _checks, failures: _failures, ...fields } = viewService(context, agent.services().get(fullName(service)) ?? service);
+  const {
+    checks: _checks,
+    failures: _failures,
+    ...fields
+  } = viewService(context, agent.services().get(fullName(service)) ?? service);
   return {
     ...fields,
     checks: checks.map(({ check: { probe }, result }) => {
- const { id, status, output } = viewCheck(context, result);
- return { id, probe: isLocal(context) ? probe.text : (probe.title ?? probe.text), status, output };
-}),
+      const { id, status, output } = viewCheck(context, result);
+      return { id, probe: isLocal(context) ? probe.text : (probe.title ?? probe.text), status, output };
+    }),
   };
 }

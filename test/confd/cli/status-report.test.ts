@@ -13,10 +13,13 @@ it('shows messages only to local callers', async () => {
   });
   const { port, close } = await monitor.listen('127.0.0.1:0');
   onTestFinished(close);
-  const get = async (path: string, headers = {}) => (await fetch(`http://127.0.0.1:${port}${path}`, { headers })).text();
+  const get = async (path: string, headers = {}) =>
+    (await fetch(`http://127.0.0.1:${port}${path}`, { headers })).text();
   const remote = { 'x-forwarded-for': '10.0.0.8' };
   for (const path of ['/status', '/health', '/health?verbose']) expect(await get(path)).toContain('hunter2');
   for (const path of ['/status', '/health', '/health?verbose', '/ready', '/metrics'])
     expect(await get(path, remote)).not.toContain('hunter2');
-  expect(JSON.parse(await get('/status', remote)).resources).toMatchObject([{ state: 'failed', error: { stage: 'check' } }]);
+  expect(JSON.parse(await get('/status', remote)).resources).toMatchObject([
+    { state: 'failed', error: { stage: 'check' } },
+  ]);
 });

@@ -38,9 +38,16 @@ export function toAgentServiceView({ service }: LocalService, datacenter: string
 }
 
 /** Unlike the catalog's checks, these include the latest output. */
-export function toCheckViews(context: Context, { service, registered }: LocalService, node: string): { readonly CheckID: string }[] {
+export function toCheckViews(
+  context: Context,
+  { service, registered }: LocalService,
+  node: string,
+): { readonly CheckID: string }[] {
   const owner = { ServiceID: resolveConsulId(service), ServiceName: service.name, ServiceTags: service.tags };
-  const checks = [...(registered?.checks ?? []).map(({ result }) => result), ...buildStateChecks(viewService(context, service))];
+  const checks = [
+    ...(registered?.checks ?? []).map(({ result }) => result),
+    ...buildStateChecks(viewService(context, service)),
+  ];
   return checks.map((check) => ({ ...toHostCheckView(node, viewCheck(context, check)), ...owner }));
 }
 

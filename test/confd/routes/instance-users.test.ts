@@ -1,0 +1,95 @@
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { InstanceUsers } from '../../../confd/routes/instance-users.ts';
+import { rosterError } from '../../../core/errors.ts';
+import type { CatalogInstance } from '../../../model/holds/tracked-instance.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { TestProcess } from '../../e2e/discovery/harness.ts';
+import { rosterMain, startRoster } from '../../support/roster.ts';
+
+const TEMPLATE = '{{range routes}}{{.Host}}={{range .Routes}}{{range .Servers}}{{.Port}}{{end}}{{end}} {{end}}';
+const POLL = { timeout: 30_000 };
+
+it("no renderer serves a route to another user's address, and route list says why", async () => {
+  const store = await startRoster();
+  const directory = mkdtempSync(join(tmpdir(), 'roster-addresses-'));
+  onTestFinished(async () => {
+    await store.stop();
+    rmSync(directory, { recursive: true });
+  });
+  const ctl = async (command: string) => {
+    const flags = ['--endpoints', store.endpoint, '--dial-timeout=60s', '--command-timeout=60s'];
+    return rosterctl([...flags, ...command.split(' ')]);
+  };
+  const users = ['ann:pw --preset agent', 'bob:pw --preset agent', 'lb:pw --preset renderer', 'root:pw'];
+  for (const command of [...users.map((user) => `user add ${user}`), 'user grant-role root root', 'auth enable']) {
+    const { code, stderr } = await ctl(command);
+    expect(code, stderr).toBe(0);
+  }
+  const connect = (user: string) => {
+    const client = new Client({ endpoints: [store.endpoint], user, password: 'pw' });
+    onTestFinished(() => client.close());
+    return (name: string, port: number, fields = {}) =>
+      client.put(`/catalog/${name}/1`, JSON.stringify({ ip: '10.0.0.1', port, ...fields }));
+  };
+  const startRenderer = (name: string) => {
+    const confDir = join(directory, name);
+    const dest = join(confDir, 'out');
+    for (const part of ['conf.d', 'templates']) mkdirSync(join(confDir, part), { recursive: true });
+    writeFileSync(join(confDir, 'templates', 'routes'), TEMPLATE);
+    writeFileSync(join(confDir, 'conf.d', 'routes.toml'), `[template]\nsrc = "routes"\ndest = "${dest}"\n`);
+    const flags = `--watch --node ${store.endpoint} --username lb --password pw --publish state --node-name ${name}`;
+    const renderer = new TestProcess(process.execPath, [
+      rosterMain,
+      'confd',
+      '--confdir',
+      confDir,
+      ...flags.split(' '),
+    ]);
+    onTestFinished(() => renderer.kill('SIGKILL'));
+    return () => (existsSync(dest) ? readFileSync(dest, 'utf8') : undefined);
+  };
+  const [ann, bob] = [connect('ann'), connect('bob')];
+  await ann('admin', 1);
+  await ann('shop', 1, { routes: ['shop.test'] });
+  await bob('blog', 2, { routes: ['blog.test'] });
+  const first = startRenderer('lb1');
+  await expect.poll(first, POLL).toBe('blog.test=2 shop.test=1 ');
+
+  await bob('sneak', 1, { routes: ['sneak.test'] });
+  const listRoutes = async () => (await ctl('--user root:pw route list')).stdout;
+  await expect.poll(listRoutes, POLL).toMatch(/sneak.*rejected.*10\.0\.0\.1:1 belongs to admin, which another user/s);
+  expect(first()).toBe('blog.test=2 shop.test=1 ');
+  const second = startRenderer('lb2');
+  await expect.poll(second, POLL).toBeDefined();
+  expect(second()).toBe(first());
+
+  // Only a service without routes changes from here on.
+  await ann('shop', 3, { routes: ['shop.test'] });
+  for (const read of [first, second]) await expect.poll(read, POLL).toBe('blog.test=2 shop.test=3 ');
+  await ann('admin', 1, { state: 'failing' });
+  for (const read of [first, second]) await expect.poll(read, POLL).toContain('sneak.test=1');
+  await ann('admin', 1);
+  for (const read of [first, second]) await expect.poll(read, POLL).not.toContain('sneak.test=1');
+}, 180_000);
+
+it('a failed lookup keeps the known users, and does not hold up the render', async () => {
+  const create = (modified: number) => ({ name: 'a', id: '1', created: 1, modified }) as CatalogInstance;
+  let instance = create(1);
+  const lookUp = async () => (instance.modified === 1 ? ['ann'] : Promise.reject(rosterError('NoLeader')));
+  const users = new InstanceUsers(
+    lookUp,
+    () => [instance],
+    () => {},
+  );
+  onTestFinished(() => users.close());
+  for (const modified of [1, 2]) {
+    instance = create(modified);
+    expect(users.isLoaded).toBe(false);
+    await users.load();
+    expect([users.isLoaded, users.find(instance)]).toEqual([true, 'ann']);
+  }
+});
