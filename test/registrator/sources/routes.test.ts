@@ -53,7 +53,7 @@ function readFile(file: string, text: string): AgentService[] {
 
 async function registerExternal({ name, ...rest }: Declaration): Promise<AgentService[]> {
   const { name: service, ...fields } = toConsul({ name, ...rest });
-  const draft = new NodeDraft('db', { instances: [], isLeased: () => false });
+  const draft = new NodeDraft('db', { instances: [], isLeased: () => false }, false);
   await draft.register({ node: 'db', address: '10.0.0.9', service: { service, ...fields }, checks: [] });
   return draft.edits.map(({ after }) => after!);
 }

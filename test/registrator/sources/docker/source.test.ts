@@ -51,6 +51,7 @@ async function startSource(overrides: Partial<DockerSourceOptions> = {}): Promis
       tags: [],
       include: [],
       exclude: [],
+      variableAttributes: [],
       checks: { resolve: resolveAnyAddress, heartbeats: new Heartbeats() },
       resyncMs: 60_000,
       crashGraceMs: 0,

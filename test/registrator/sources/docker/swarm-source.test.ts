@@ -44,6 +44,7 @@ describe('SwarmSource', () => {
         tags: [],
         include: [],
         exclude: [],
+        variableAttributes: [],
         pollMs: 20,
         checks: { resolve: resolveAnyAddress, heartbeats: new Heartbeats() },
         ...overrides,
