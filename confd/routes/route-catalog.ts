@@ -77,7 +77,7 @@ export class RouteCatalog {
   readonly #claims = new Map<string, ServiceClaims>();
   readonly #users: InstanceUsers;
   /** Undefined until a template uses routes. */
-  #holders: AddressHolders | undefined;
+  #holders: AddressHolders<CatalogInstance> | undefined;
   #taken: readonly TakenAddress[] = [];
   #summary: Pick<RoutingReport, 'retained' | 'held'> = { retained: [], held: [] };
   #refusals: Refusals = new Map();

@@ -3,38 +3,39 @@
  * that service, such a route would lead past its access rules.
  */
 import { compareCodeUnits, groupBy } from '../grouping.ts';
-import type { CatalogInstance } from '../holds/tracked-instance.ts';
 import type { TakenAddress } from '../routing-report.ts';
-import { formatEndpoint } from '../services/instance.ts';
+import { formatEndpoint, type Instance } from '../services/instance.ts';
 import { normalizeAddress } from './address-class.ts';
-import { declaresRoutes } from './claims.ts';
+import { declaresRoutes, type RoutedInstance } from './claims.ts';
 
-export interface Contest {
+type StoredInstance = Instance & Pick<RoutedInstance, 'created' | 'held'>;
+
+export interface Contest<T> {
   /** The oldest live instance at the address. */
-  readonly holder: CatalogInstance;
+  readonly holder: T;
   /** A younger instance of another service that declares routes. */
-  readonly claimant: CatalogInstance;
+  readonly claimant: T;
 }
 
 /** Addresses are reused, so an instance that may be gone holds none. */
-const isLive = ({ held, state }: CatalogInstance): boolean => !held && state !== 'failing' && state !== 'starting';
+const isLive = ({ held, state }: StoredInstance): boolean => !held && state !== 'failing' && state !== 'starting';
 
-const toAddress = ({ ip, port }: CatalogInstance): string => formatEndpoint({ ip: normalizeAddress(ip), port });
+const toAddress = ({ ip, port }: StoredInstance): string => formatEndpoint({ ip: normalizeAddress(ip), port });
 
-export class AddressHolders {
+export class AddressHolders<T extends StoredInstance> {
   /** Keyed by address. */
-  readonly #instances = new Map<string, readonly CatalogInstance[]>();
+  readonly #instances = new Map<string, readonly T[]>();
   /** Keyed by service. */
   readonly #addresses = new Map<string, ReadonlySet<string>>();
   /** Keyed by address. Omits the addresses without any. */
-  readonly #contests = new Map<string, readonly Contest[]>();
+  readonly #contests = new Map<string, readonly Contest<T>[]>();
 
-  get contests(): Contest[] {
+  get contests(): Contest<T>[] {
     return [...this.#contests.values()].flat();
   }
 
   /** Replaces the instances of a service. Returns whether the contests may have changed. */
-  update(service: string, instances: readonly CatalogInstance[]): boolean {
+  update(service: string, instances: readonly T[]): boolean {
     const own = groupBy(
       instances.filter(({ port, protocol }) => port !== 0 && protocol === 'tcp'),
       toAddress,
@@ -57,7 +58,7 @@ export class AddressHolders {
   }
 }
 
-function listContests(instances: readonly CatalogInstance[]): Contest[] {
+function listContests<T extends StoredInstance>(instances: readonly T[]): Contest<T>[] {
   if (instances.length < 2) return [];
   const [holder] = instances.filter(isLive).sort((a, b) => a.created - b.created || compareCodeUnits(a.name, b.name));
   if (holder === undefined) return [];
@@ -67,9 +68,9 @@ function listContests(instances: readonly CatalogInstance[]): Contest[] {
 }
 
 /** `findUser` returns undefined if the store has not recorded a user, in which case the routes are served. */
-export function listTakenAddresses(
-  contests: readonly Contest[],
-  findUser: (instance: CatalogInstance) => string | undefined,
+export function listTakenAddresses<T extends StoredInstance>(
+  contests: readonly Contest<T>[],
+  findUser: (instance: T) => string | undefined,
 ): TakenAddress[] {
   return contests
     .flatMap(({ holder, claimant }) => {

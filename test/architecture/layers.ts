@@ -325,6 +325,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'confd/routes/certificates/settings.ts',
     'client/secrets',
     'lib/formats',
+    'lib/http/address.ts',
     ...BASIC_LIBRARIES,
     'server/storage/disk',
     'server/programs/setup',

@@ -15,7 +15,7 @@ function listTaken(...all: Fields[]): string[] {
     created: at,
     ...fields,
   }));
-  const holders = new AddressHolders();
+  const holders = new AddressHolders<CatalogInstance>();
   for (const { name } of instances)
     holders.update(
       name,
