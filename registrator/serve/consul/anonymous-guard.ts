@@ -11,7 +11,7 @@ import {
   describeRoutedService,
   findRefusedRegistration,
   hasRoutes,
-  type RecordSource,
+  type InstanceStore,
 } from './access/anonymous.ts';
 import type { CallerCache } from './access/callers.ts';
 import { LocalServices } from './agent/local-services.ts';
@@ -20,7 +20,7 @@ import { toErrorResponse } from './kv/route-helpers.ts';
 const API_ORIGINS = ['api', 'consul'];
 const NODE_CHANGE = 'change the node or its checks, which affect all of its services';
 
-export interface AnonymousGuardDeps extends RecordSource {
+export interface AnonymousGuardDeps extends InstanceStore {
   readonly agent: RunningAgent;
   /** Undefined unless `--api` is set. */
   readonly sources: ApiSources | undefined;

@@ -14,7 +14,7 @@ import { type AgentService, fullName } from '../../../service/service.ts';
 /** Registrations must keep working while the store is unreachable. */
 const LOOKUP_TIMEOUT_MS = 1_000;
 
-export interface RecordSource {
+export interface InstanceStore {
   /** Undefined for Redis. */
   readonly client: KeyCalls | undefined;
   readonly layouts: readonly Layout[];
@@ -32,7 +32,7 @@ export async function findRefusedRegistration(
   service: AgentService,
   node: string,
   origins: readonly string[],
-  store: RecordSource,
+  store: InstanceStore,
 ): Promise<string | undefined> {
   if (hasRoutes(service)) return 'declare a route';
   // DNS and the Consul API ignore the case of a name.
@@ -47,7 +47,7 @@ export async function findRefusedRegistration(
 }
 
 /** Reads the one service instead of the catalog, which the agent may neither watch nor be allowed to read in full. */
-async function readDocuments(name: string, { client, layouts }: RecordSource): Promise<Record<string, unknown>[]> {
+async function readDocuments(name: string, { client, layouts }: InstanceStore): Promise<Record<string, unknown>[]> {
   const root = layouts.find(({ kind }) => kind === 'json')?.root ?? `${DEFAULT_PREFIXES.json}/`;
   const prefix = `${root}${name}/`;
   try {
