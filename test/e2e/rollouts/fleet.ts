@@ -197,7 +197,8 @@ export class Fleet {
     return [
       ...(kind === 'roster exec' ? ['exec'] : ['registrator', 'exec', ...service.split(' ')]),
       ...`--endpoints ${this.endpoint} --instance ${name} --config ${prefixes.join(' ')}`.split(' '),
-      ...['--port', `${port}`],
+      '--port',
+      `${port}`,
       ...(minHealthy !== null ? ['--min-healthy', minHealthy] : []),
       ...(deadline === undefined ? [] : ['--healthy-deadline', deadline]),
       ...(user === undefined ? [] : ['--user', `${user}:pw`]),

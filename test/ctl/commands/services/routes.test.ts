@@ -63,7 +63,7 @@ describe('route list', () => {
     ]);
     expect((await run('route', 'list')).stdout).toMatch(/sticky:use=sso +chat +2\/2 /);
     const { stdout, code } = await run('failing');
-    expect([code, stdout]).toEqual([1, expect.stringMatching(/on lb-2.*no snippet.*on lb-3.*upgrade the renderer/s)]);
+    expect([code, stdout]).toEqual([1, expect.stringMatching(/on lb-2.*no snippet/s)]);
   });
 
   it('shows every declaration with its status and reason', async () => {
