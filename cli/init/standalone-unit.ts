@@ -21,6 +21,7 @@ import {
   RETENTION,
   resolveMembers,
 } from '../../server/programs/setup/addresses.ts';
+import { checkListenAddress } from '../../server/programs/setup/listen-check.ts';
 import { LOCAL_MEMBER_UNIT } from '../../server/programs/setup/services.ts';
 import { isInstalledInHome, renderUnit } from './unit.ts';
 
@@ -68,6 +69,7 @@ export async function initStandaloneUnit(
   const files = new Map([[configFile, formatConfigFile(settings, configFile)]]);
   const unit = values.unit === '' ? undefined : resolve(values.unit);
   if (unit !== undefined) files.set(unit, await renderUnit({ configFile, dataDir: plan.dataDir, user: values.user }));
+  await checkListenAddress(plan);
   writeFiles(files, values.force);
   return `${[...files.keys()].map((path) => `wrote ${path}\n`).join('')}\n${formatNextSteps(plan, values, configFile)}`;
 }
@@ -77,6 +79,7 @@ function buildPlan(
   prompted?: Pick<MemberPlan, 'name' | 'members'>,
 ): MemberPlan {
   const plan = {
+    listenAddress: values['listen-address'],
     dataDir: resolve(values['data-dir']),
     clientPort: values['client-port'],
     peerPort: values['peer-port'],

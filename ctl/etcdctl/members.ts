@@ -170,16 +170,3 @@ export function formatInitialCluster(
     allReachable || !member.peerURLs.every(isLocal) ? member.peerURLs : [suggestPeerUrl(member)];
   return members.flatMap((member) => resolveUrls(member).map((url) => `${resolveName(member)}=${url}`)).join(',');
 }
-
-/**
- * Derives --listen-peer-urls from the advertised URLs. Hostnames are replaced with 0.0.0.0 because a server cannot bind
- * to a name.
- */
-export function formatListenUrls(urls: readonly string[]): string {
-  return urls
-    .map((url) => {
-      const host = parseHostname(url);
-      return isLocal(url) || /^[\d.]+$|^\[/.test(host) ? url : url.replace(`//${host}`, '//0.0.0.0');
-    })
-    .join(',');
-}

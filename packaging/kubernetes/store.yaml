@@ -74,6 +74,8 @@ spec:
             - roster:2379
             - --name=$(POD_NAME)
             - --address=$(POD_NAME).roster-members
+            # The pod's name may not resolve yet.
+            - --listen-address=0.0.0.0
             # These members bootstrap the cluster. Do not change the list when you scale.
             - --members=roster-0=roster-0.roster-members,roster-1=roster-1.roster-members,roster-2=roster-2.roster-members
             - --data-dir=/var/lib/roster/data

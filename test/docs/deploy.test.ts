@@ -33,6 +33,7 @@ it('the service commands on the deployment page work', async (context) => {
     await followPage('docs/deploy.md', {
       env: { npm_config_prefix: dir, PATH: `${dir}:${process.env.PATH}` },
       wrapper: ['unshare', '--mount', 'sh', '-c', PRIVATE_ETC_SCRIPT, 'sh'],
+      replace: { '--address 10.0.0.1': '--address 127.0.0.1' },
       steps: {
         'files=': { before: `cd ${ROOT}` },
         'roster init member': {

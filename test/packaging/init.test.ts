@@ -57,7 +57,7 @@ describe('roster init', () => {
 
   it('prints the commands to run on the other hosts', () => {
     const { flags } = buildPaths('others');
-    const { stdout } = init('--name', 'b', '--members', 'a=10.0.0.1,b=10.0.0.2,c=10.0.0.3', ...flags);
+    const { stdout } = init('--name', 'b', '--members', 'a=10.0.0.1,b=10.0.0.2,c=10.0.0.3', '--listen-address', '10.0.0.2', ...flags);
     expect(stdout).toContain(`On the other hosts, run:
   roster init --name a --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
   roster init --name c --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
@@ -95,7 +95,7 @@ describe('roster init', () => {
       questions.push(question);
       return answers.shift() || initial;
     };
-    const output = await runInit(['--config', config, '--unit='], ask);
+    const output = await runInit(['--config', config, '--unit=', '--listen-address', '10.0.0.3'], ask);
     expect(output).toContain(`To start this member:\n  roster serve --config-file ${config}\n`);
     expect(questions.filter((question) => question.startsWith('Address of'))).toEqual(
       ['a', 'b', 'b', 'c'].map((name) => `Address of member ${name}`),
@@ -103,7 +103,7 @@ describe('roster init', () => {
     expect(parse(readFileSync(config, 'utf8'))).toMatchObject({
       name: 'c',
       'advertise-client-urls': 'http://db.example.org:2379',
-      'listen-client-urls': 'http://0.0.0.0:2379',
+      'listen-client-urls': 'http://10.0.0.3:2379,http://127.0.0.1:2379',
       'initial-cluster': 'a=http://10.0.0.1:2380,b=http://10.0.0.2:2380,c=http://db.example.org:2380',
     });
   });

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { sleep } from '../../../lib/async/wait.ts';
 import { CommandError, type Context, PlainError } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
-import { checkMovedMember, checkNewMember, formatInitialCluster, formatListenUrls } from '../members.ts';
+import { checkMovedMember, checkNewMember, formatInitialCluster } from '../members.ts';
 import { extractErrorMessage, parseJsonResponse, type V2Member } from './client.ts';
 import { getStore } from './current-store.ts';
 import { V2ExitCode, v2Error } from './exit.ts';
@@ -117,7 +117,7 @@ async function add(context: Context, args: readonly string[], force: boolean): P
   context.print(`ETCD_INITIAL_CLUSTER=${goQuote(formatInitialCluster(members, id, name))}`);
   context.print('ETCD_INITIAL_CLUSTER_STATE="existing"');
   context.warn(
-    `hint: start ${name} with these environment variables and --listen-peer-urls=${formatListenUrls([url])}`,
+    `hint: start ${name} with these environment variables and --listen-peer-urls=${url}`,
   );
 }
 

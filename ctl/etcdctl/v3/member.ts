@@ -22,7 +22,6 @@ import {
   checkMovedMember,
   checkNewMember,
   formatInitialCluster,
-  formatListenUrls,
   type ListedMember,
 } from '../members.ts';
 import { resolveMemberId } from './member-id.ts';
@@ -108,7 +107,7 @@ async function add(context: Context, args: readonly string[], flags: UpdateFlags
   context.print(`ETCD_INITIAL_CLUSTER=${goQuote(cluster)}`);
   context.print(`ETCD_INITIAL_ADVERTISE_PEER_URLS=${goQuote(flags.peerUrls)}`);
   context.print('ETCD_INITIAL_CLUSTER_STATE="existing"');
-  context.warn(`hint: start ${name} with these environment variables and --listen-peer-urls=${formatListenUrls(urls)}`);
+  context.warn(`hint: start ${name} with these environment variables and --listen-peer-urls=${urls.join(',')}`);
   const voters = message.members.filter(({ isLearner }) => !isLearner);
   if (voters.filter((voter) => voter.name !== '').length <= voters.length / 2) {
     context.warn(`hint: the cluster cannot accept writes until ${name} joins`);
@@ -152,7 +151,7 @@ async function update(context: Context, args: readonly string[], { peerUrls, for
   );
   if (context.globals.format !== 'simple') return;
   context.warn(
-    `hint: ${name} must listen on the new address; restart it with --listen-peer-urls=${formatListenUrls(urls)}`,
+    `hint: ${name} must listen on the new address; restart it with --listen-peer-urls=${urls.join(',')}`,
   );
 }
 

@@ -1,6 +1,5 @@
 /** Derives member URLs from member names and addresses. */
 import { isIP } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import type { FlagTable } from '../../../lib/flags/table.ts';
 import { checkUrl, integer, list, text } from '../../../lib/flags/values.ts';
@@ -13,6 +12,10 @@ const CLIENT_PORT = 2379;
 export const addressFlags = {
   name: text('', 'name of this member (default: the hostname)'),
   address: text('', `address that other hosts use to reach this member (default: ${LOCAL_ADDRESS}, local access only)`),
+  'listen-address': text(
+    '',
+    "address to listen on, if the member's address is behind NAT or not up yet; 0.0.0.0 opens every interface (default: the member's address)",
+  ),
   members: list('all cluster members, including this one, as NAME=ADDRESS; use instead of --address'),
   'client-port': integer(CLIENT_PORT, 1, 65_535, 'port for client traffic'),
   'peer-port': integer(2380, 1, 65_535, 'port for peer traffic'),
@@ -22,6 +25,8 @@ export interface MemberPlan {
   readonly name: string;
   /** Maps each member's name to its IP address or hostname. */
   readonly members: ReadonlyMap<string, string>;
+  /** Empty to listen on this member's own address. */
+  readonly listenAddress: string;
   readonly dataDir: string;
   readonly clientPort: number;
   readonly peerPort: number;
@@ -41,9 +46,9 @@ export function resolveMembers(
   return members;
 }
 
-export function checkAddress(address: string): string {
+export function checkAddress(address: string, flag = 'address'): string {
   if (isHost(address)) return address;
-  throw new UsageError(`invalid --address ${JSON.stringify(address)}: expected an IP address or a hostname`);
+  throw new UsageError(`invalid --${flag} ${JSON.stringify(address)}: expected an IP address or a hostname`);
 }
 
 /** Parses entries such as `a=10.0.0.1`. Throws a UsageError. */
@@ -66,14 +71,17 @@ export function isHost(address: string): boolean {
 }
 
 /** Returns the `roster serve` flags that hold this member's URLs. */
-export function buildUrlSettings({ name, members, clientPort, peerPort, scheme }: MemberPlan): Record<string, string> {
+export function buildUrlSettings(plan: MemberPlan): Record<string, string> {
+  const { name, members, listenAddress, clientPort, peerPort, scheme } = plan;
   const address = members.get(name)!;
+  const listenHost = checkAddress(listenAddress || address, 'listen-address');
+  const localHosts = isLoopback(listenHost) || isWildcard(listenHost) ? [] : [LOCAL_ADDRESS];
   const clientUrl = (host: string) => formatUrl(scheme, host, clientPort);
   const peerUrl = (host: string) => formatUrl(scheme, host, peerPort);
   return {
-    'listen-client-urls': selectListenHosts(address, true).map(clientUrl).join(','),
+    'listen-client-urls': [listenHost, ...localHosts].map(clientUrl).join(','),
     'advertise-client-urls': clientUrl(address),
-    'listen-peer-urls': selectListenHosts(address, false).map(peerUrl).join(','),
+    'listen-peer-urls': peerUrl(listenHost),
     'initial-advertise-peer-urls': peerUrl(address),
   };
 }
@@ -88,17 +96,6 @@ export function toEndpointUrl(endpoint: string, hasTls: boolean): string {
   if (isHost(endpoint)) return formatUrl(scheme, endpoint, CLIENT_PORT);
   if (hasTls && endpoint.startsWith('http://')) throw new UsageError(`${endpoint} does not use TLS; use https://`);
   return checkUrl(endpoint.includes('://') ? endpoint : `${scheme}://${endpoint}`);
-}
-
-/**
- * The member listens on its own address, plus 127.0.0.1 for local clients. A hostname or a NAT address does not match
- * any interface, so in that case it listens on all interfaces.
- */
-function selectListenHosts(address: string, forClients: boolean): string[] {
-  if (isLoopback(address)) return [address];
-  const interfaces = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-  if (!interfaces.some((entry) => entry.address === address)) return ['0.0.0.0'];
-  return forClients ? [address, '127.0.0.1'] : [address];
 }
 
 /** `host` must satisfy {@link isHost}. */

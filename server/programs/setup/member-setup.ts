@@ -20,6 +20,7 @@ import {
 } from './addresses.ts';
 import { checkBundle, readSubject, resolveBundleFiles, TLS_PREFIXES } from './bundle.ts';
 import { fileError, setupError } from './files.ts';
+import { checkListenAddress } from './listen-check.ts';
 import { checkMemberUnit, grantFileOwnership, SERVICES, serviceFlags } from './services.ts';
 import { SettingsFile } from './settings-file.ts';
 
@@ -59,7 +60,7 @@ export class MemberSetup {
 
   /** `members` maps names to addresses, and includes this member. Writes nothing. */
   constructor(values: MemberFlags, name: string, members: MemberPlan['members']) {
-    const { tls, 'client-port': clientPort, 'peer-port': peerPort } = values;
+    const { tls, 'client-port': clientPort, 'peer-port': peerPort, 'listen-address': listenAddress } = values;
     if (clientPort === peerPort) throw new UsageError('--client-port and --peer-port must differ');
     if (values['client-cert-optional'] && tls === '') throw new UsageError('--client-cert-optional requires --tls');
     if (tls !== '') checkBundle(tls, 'member', members.get(name));
@@ -68,7 +69,7 @@ export class MemberSetup {
     this.file = new SettingsFile(resolve(values.output || SERVICES.member.settings));
     if (tls === '') this.file.rejectTlsRemoval();
     const dataDir = resolve(values['data-dir'] || this.file.variables.ETCD_DATA_DIR || DATA_DIR);
-    this.#plan = { name, members, dataDir, clientPort, peerPort, scheme: tls === '' ? 'http' : 'https' };
+    this.#plan = { name, members, listenAddress, dataDir, clientPort, peerPort, scheme: tls === '' ? 'http' : 'https' };
     this.#tlsDirectory = tls;
     const settings = { name, 'data-dir': dataDir, 'config-file': undefined, ...buildUrlSettings(this.#plan) };
     this.file.set(toVariables({ ...settings, ...buildTlsSettings(tls) }), values);
@@ -107,6 +108,7 @@ export class MemberSetup {
 
   async save(): Promise<void> {
     if (this.flags['force-new-cluster']) throw setupError(`remove ETCD_FORCE_NEW_CLUSTER from ${this.file.path} first`);
+    await checkListenAddress(this.#plan);
     const files =
       this.#tlsDirectory === ''
         ? []

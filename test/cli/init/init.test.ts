@@ -12,8 +12,9 @@ async function createFixture() {
   const { path } = await createPki();
   const file = path('settings');
   const init = (line: string) => {
-    const dataDir = line.startsWith('member') ? ['--data-dir', path('')] : [];
-    return runInit([...line.replaceAll('@', path('/')).split(' '), '--output', file, ...dataDir]);
+    // This host does not have the addresses in the certificates.
+    const member = line.startsWith('member') ? ['--data-dir', path(''), '--listen-address', '10.0.0.1'] : [];
+    return runInit([...line.replaceAll('@', path('/')).split(' '), '--output', file, ...member]);
   };
   return { path, file, init, read: () => readFileSync(file, 'utf8') };
 }

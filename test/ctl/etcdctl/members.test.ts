@@ -6,7 +6,6 @@ import {
   checkMovedMember,
   checkNewMember,
   formatInitialCluster,
-  formatListenUrls,
   type ListedMember,
 } from '../../../ctl/etcdctl/members.ts';
 
@@ -79,13 +78,6 @@ If all members run on the same host, pass --force.`,
   it('gets an initial cluster list in which unstarted members also have names', () => {
     const members = [member('a', 'http://a:1'), { ...member('', 'http://b:1'), id: 'b0' }, member('', 'http://c:1')];
     expect(formatInitialCluster(members, 'id-of-', 'c')).toBe('a=http://a:1,b0=http://b:1,c=http://c:1');
-  });
-
-  it('listens on its own address, or on all interfaces if its URL has a hostname', () => {
-    const urls = ['http://10.0.0.1:2380', 'https://db-1.example.com:2380', 'http://localhost:1', 'http://[fd00::3]:1'];
-    expect(formatListenUrls(urls)).toBe(
-      'http://10.0.0.1:2380,https://0.0.0.0:2380,http://localhost:1,http://[fd00::3]:1',
-    );
   });
 });
 
