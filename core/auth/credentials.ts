@@ -31,6 +31,8 @@ export class CredentialStore {
       prefix: `${CREDENTIAL_ROW_PREFIX}hash/`,
       type: Credential,
       getKey: ({ hash }) => hash,
+      isBookkeeping: (old, { revoked_ms, expires_ms, hosts_max }) =>
+        old.revoked_ms === revoked_ms && old.expires_ms === expires_ms && old.hosts_max === hosts_max,
     });
     this.revokedHosts = new RecordTable(backend, {
       prefix: `${CREDENTIAL_ROW_PREFIX}host/`,
@@ -54,6 +56,11 @@ export class CredentialStore {
   /** Includes expired and revoked credentials. */
   get size(): number {
     return this.#records.size;
+  }
+
+  /** Increases with every change that affects access, but not when a use is recorded. Not replicated. */
+  get changeCount(): number {
+    return this.#records.changeCount + this.revokedHosts.changeCount + this.revokedCertificates.changeCount;
   }
 
   get(hash: ByteString): Credential | undefined {

@@ -9,9 +9,13 @@ export interface RecordFormat<T extends object> {
   readonly prefix: ByteString;
   readonly type: MessageType<T>;
   getKey(record: T): ByteString;
+  /** Whether replacing `old` is mere bookkeeping, which {@link RecordTable.changeCount} omits. */
+  isBookkeeping?(old: T, record: T): boolean;
 }
 
 export class RecordTable<T extends object> {
+  /** Increases with every change. Not replicated. */
+  changeCount = 0;
   readonly #format: RecordFormat<T>;
   readonly #records = new Map<ByteString, T>();
   #backend: Backend;
@@ -25,6 +29,7 @@ export class RecordTable<T extends object> {
   restore(backend: Backend): void {
     const { prefix } = this.#format;
     this.#backend = backend;
+    this.changeCount++;
     this.#records.clear();
     backend.scan('auth', prefix, prefixEnd(prefix), (row, value) => {
       const key = row.slice(prefix.length);
@@ -60,12 +65,16 @@ export class RecordTable<T extends object> {
   put(record: T): void {
     const { prefix, type } = this.#format;
     const key = this.#format.getKey(record);
+    const old = this.#records.get(key);
+    if (old === undefined || this.#format.isBookkeeping?.(old, record) !== true) this.changeCount++;
     this.#records.set(key, record);
     this.#backend.put('auth', prefix + key, encode(type, record));
   }
 
   delete(key: ByteString): void {
-    if (this.#records.delete(key)) this.#backend.delete('auth', this.#format.prefix + key);
+    if (!this.#records.delete(key)) return;
+    this.changeCount++;
+    this.#backend.delete('auth', this.#format.prefix + key);
   }
 
   clear(): void {

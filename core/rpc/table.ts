@@ -412,6 +412,11 @@ export const rpcs = {
     access: ROOT_ACCESS.fresh,
     http: ['/v3/credentials/revocations'],
   }),
+  /** Returns a part of what a snapshot contains, so it requires the same permissions. */
+  accessExport: rpc('/roster.Credentials/AccessExport', c.AccessExportRequest, c.AccessExportResponse, {
+    access: { when: 'fresh', checkRequest: authorizeSnapshot },
+    http: ['/v3/credentials/export'],
+  }),
 
   // ---- gRPC health checks
 

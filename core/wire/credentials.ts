@@ -5,6 +5,7 @@
 import { ResponseHeader } from './messages.ts';
 import {
   bool,
+  bytes,
   counter,
   type Decoded,
   type EnumType,
@@ -218,3 +219,28 @@ export const RevocationListResponse = message('roster.RevocationListResponse', {
   certificates: repeated(sub(3, () => RevokedCertificate)),
 });
 export type RevocationListResponse = Decoded<typeof RevocationListResponse>;
+
+// ---- backups
+
+/** See core/auth/access-rows.ts. */
+export const AccessRow = message('roster.AccessRow', { name: key(1), value: bytes(2) });
+export type AccessRow = Decoded<typeof AccessRow>;
+
+/** Reads users, roles, credentials and revocations as they are stored, one page at a time. */
+export const AccessExportRequest = message('roster.AccessExportRequest', {
+  /** The `next` value of the previous page. */
+  cursor: key(1),
+  /** If this version is still current, the response has no rows. */
+  known_version: string(2),
+});
+export type AccessExportRequest = Decoded<typeof AccessExportRequest>;
+
+export const AccessExportResponse = message('roster.AccessExportResponse', {
+  header: sub(1, () => ResponseHeader),
+  /** Changes whenever access changes. Differs between members, and after a restart. */
+  version: string(2),
+  rows: repeated(sub(3, () => AccessRow)),
+  /** Empty on the last page. */
+  next: key(4),
+});
+export type AccessExportResponse = Decoded<typeof AccessExportResponse>;

@@ -1,5 +1,5 @@
 /**
- * Archives every change to the store in files, along with its arrival time. Resumes where the previous run stopped,
+ * Archives every change to the store's keys in files, along with its arrival time. Resumes where the previous run stopped,
  * unless the store has since compacted the revisions that follow.
  */
 import { access, type FileHandle, open } from 'node:fs/promises';
@@ -90,6 +90,17 @@ export class ChangeArchiver {
     this.#shouldRotate = true;
     const isCovered = revision >= this.#snapshotRevisionMin && gapCount === this.#gapCount;
     if (isCovered && this.gapSignal.aborted) this.#gapController = new AbortController();
+  }
+
+  /** Whether the store still has the history that has been archived, rather than a restored or rebuilt one. */
+  async isSameHistory(): Promise<boolean> {
+    return (await this.#createCheckpoint().findReset(this.#context.io.signal)) === undefined;
+  }
+
+  #createCheckpoint(): Checkpoint {
+    const checkpoint = new Checkpoint(this.#context.client, ALL_KEYS, { revision: this.#revision });
+    if (this.#lastEvent !== undefined) checkpoint.record(this.#revision, [this.#lastEvent]);
+    return checkpoint;
   }
 
   #requestSnapshot(revisionMin: number): void {
@@ -187,8 +198,7 @@ export class ChangeArchiver {
         this.#revision = (await readAndConfirm(options, read))?.header?.revision ?? 0;
         continue;
       }
-      const checkpoint = new Checkpoint(client, ALL_KEYS, { revision: this.#revision });
-      if (this.#lastEvent !== undefined) checkpoint.record(this.#revision, [this.#lastEvent]);
+      const checkpoint = this.#createCheckpoint();
       const current = await readAndConfirm(options, () => checkpoint.findReset(io.signal));
       if (io.signal.aborted) break;
       if (current !== undefined) await this.#resetArchive(current);

@@ -21,6 +21,7 @@ import { receiveSnapshot } from '../../etcdctl/v3/receive-snapshot.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { humanizeBytes } from '../../output/text.ts';
+import { AccessArchiver } from './access-archiver.ts';
 import { ChangeArchiver } from './archiver.ts';
 import { applyJoinFile, type BackupJoinFlags } from './join.ts';
 
@@ -145,8 +146,9 @@ async function runBackups(
   // Start archiving before the first snapshot so that there is no gap between them.
   await archiver?.started;
   if (archiver?.gapSignal.aborted !== true) await printNextSnapshotTime(context, directory, flags.every);
-  await runSchedule(context, directory, { ...flags, every: flags.every }, archiver);
-  await archived;
+  const access = archiver && new AccessArchiver(context, directory, tracker, () => archiver.isSameHistory());
+  const scheduled = runSchedule(context, directory, { ...flags, every: flags.every }, archiver, access);
+  await Promise.all([scheduled, archived, access?.run()]);
   context.exitCode = Exit.OK;
 }
 
@@ -164,6 +166,7 @@ async function runSchedule(
   directory: string,
   flags: BackupFlags & { every: number },
   archiver: ChangeArchiver | undefined,
+  access: AccessArchiver | undefined,
 ): Promise<void> {
   const { signal } = context.io;
   while (!signal.aborted) {
@@ -178,6 +181,7 @@ async function runSchedule(
     try {
       const save = () => takeSnapshot(context, directory);
       await (archiver?.withSnapshot(save) ?? save());
+      access?.rotate();
       await prune(context, directory, flags);
       if (flags.report) await reportBackup(context);
     } catch (error) {
@@ -236,7 +240,8 @@ async function prune(context: Context, directory: string, { keep, keepFor }: Bac
   const obsolete = changes.filter(
     (_, i) => (changes[i + 1]?.revision ?? Number.POSITIVE_INFINITY) <= (oldest?.revision ?? 0),
   );
-  for (const { path } of [...old, ...obsolete]) await rm(path, { force: true });
+  const access = (await listBackupFiles(directory, 'access')).filter(({ timeMs }) => timeMs < (oldest?.timeMs ?? 0));
+  for (const { path } of [...old, ...obsolete, ...access]) await rm(path, { force: true });
   if (old.length > 0) context.print(`deleted ${old.map(({ path }) => basename(path)).join(', ')}`);
 }
 

@@ -29,6 +29,7 @@ import {
 } from '../../../core/wire/credentials.ts';
 import type { CredentialChange } from '../../../core/wire/stored.ts';
 import { type CallContext, type Method, type UnaryCallback, unary } from '../../../lib/grpc/call/service.ts';
+import { createAccessExportMethod } from './access-export.ts';
 import { completeResponse, createResponseHeader, proposeRequest, type RpcContext } from './context.ts';
 import { logInWithPassword } from './login.ts';
 
@@ -63,6 +64,7 @@ export function createCredentialMethods(context: RpcContext): Method[] {
     createEnrollMethod(context),
     createCheckInMethod(context),
     ...createReadMethods(context),
+    createAccessExportMethod(context),
   ];
 }
 

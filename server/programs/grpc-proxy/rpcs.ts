@@ -36,6 +36,7 @@ export const passthroughRpcs: readonly AnyRpc[] = [
   rpcs.rejectedHosts,
   rpcs.certificateRevoke,
   rpcs.revocationList,
+  rpcs.accessExport,
 ];
 
 /** These RPCs change permissions, or keys that the request does not name, so they invalidate the whole cache. */

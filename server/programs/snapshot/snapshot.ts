@@ -9,7 +9,7 @@ import { choice, flag, integer, literal, text, urls } from '../../../lib/flags/v
 import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import { DEFAULT_PEER_URL } from '../../config/serve-flags.ts';
 import { type BackupSource, resolveBackupSource } from '../../storage/snapshot/backup-source.ts';
-import { restoreSnapshot } from '../../storage/snapshot/restore.ts';
+import { type RestoreResult, restoreSnapshot } from '../../storage/snapshot/restore.ts';
 import { readSnapshotStatus } from '../../storage/snapshot/status.ts';
 import { formatStatusLines, STATUS_FORMATS } from '../../storage/snapshot/status-text.ts';
 
@@ -67,10 +67,6 @@ all. FILE can also be a directory created by rosterctl backup.
 ${describeFlags(restoreFlags)}
 `;
 
-const REVOCATION_REMINDER = `Tokens, hosts and certificates that were revoked after this snapshot are valid again.
-Repeat those revocations once the cluster is running.
-`;
-
 /**
  * Runs the command and returns its standard output. `onNote` receives lines for standard error. Throws UsageError or
  * RosterError.
@@ -112,7 +108,7 @@ async function runRestore(
   parseInitialCluster(initialCluster);
   const dataDir = values['data-dir'] || `${values.name}.etcd`;
   const source = await resolveSource(file, values.until);
-  const { identity, revision, facts, hasCredentials } = await restoreSnapshot({
+  const { identity, revision, facts, access } = await restoreSnapshot({
     ...source,
     dataDir,
     walDir: values['wal-dir'] || undefined,
@@ -130,8 +126,19 @@ async function runRestore(
   return (
     `${source.notes.map((note) => `${note}\n`).join('')}restored ${source.file} (${from}entry ${facts.index}) into ${dataDir}: ` +
     `member ${hex(identity.memberId)} of cluster ${hex(identity.clusterId)}, revision ${revision}\n` +
-    (hasCredentials ? REVOCATION_REMINDER : '')
+    describeAccess(access)
   );
+}
+
+function describeAccess(access: RestoreResult['access']): string {
+  if (access === undefined) {
+    return `This restore cannot know what was revoked after the snapshot: such users, tokens, hosts and certificates are valid again.
+Repeat those revocations once the cluster is running.
+`;
+  }
+  const known = `Revocations of tokens, hosts and certificates are restored up to ${new Date(access.knownUntilMs).toISOString()}. Repeat any later ones.\n`;
+  if (access.undone.length === 0) return known;
+  return `${known}The restore undid later changes to the following. Repeat those that you still need.\n${access.undone.map((each) => `  ${each}\n`).join('')}`;
 }
 
 /** Resolves a backup directory to the snapshot to restore. A single snapshot file is used as is. */

@@ -9,18 +9,19 @@ import { SnapshotFile } from './file.ts';
 
 export interface BackupFile {
   path: string;
-  /** When a snapshot was completed, or when a changes file was started. */
+  /** When a snapshot was completed, or when an archive file was started. */
   timeMs: number;
-  /** For a snapshot, its last revision. For a changes file, the revision just before its first change. */
+  /** For a snapshot, its last revision. For an archive file, the revision at which it starts. */
   revision: number;
 }
 
-type BackupKind = 'snapshot' | 'changes';
+type BackupKind = 'snapshot' | 'changes' | 'access';
 
-/** `snapshot-20260131T120000Z-1234.db`, `changes-20260131T120000Z-1234.log` */
+/** `snapshot-20260131T120000Z-1234.db`, `changes-20260131T120000Z-1234.log`, `access-20260131T120000Z-1234.log` */
 const NAME_PATTERNS: Readonly<Record<BackupKind, RegExp>> = {
   snapshot: /^snapshot-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-(\d+)\.db$/,
   changes: /^changes-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-(\d+)\.log$/,
+  access: /^access-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-(\d+)\.log$/,
 };
 
 export function formatBackupPath(directory: string, kind: BackupKind, timeMs: number, revision: number): string {
@@ -30,7 +31,7 @@ export function formatBackupPath(directory: string, kind: BackupKind, timeMs: nu
 const formatTime = (timeMs: number): string => new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '');
 
 /**
- * Moves all changes files, and the snapshots completed by `untilMs`, into a new subdirectory that is itself a backup
+ * Moves all archive files, and the snapshots completed by `untilMs`, into a new subdirectory that is itself a backup
  * directory. Returns its path.
  */
 export async function archiveBackups(directory: string, untilMs = Date.now()): Promise<string> {
@@ -38,8 +39,9 @@ export async function archiveBackups(directory: string, untilMs = Date.now()): P
   await mkdir(target, { recursive: true, mode: 0o700 });
   // Timestamps in file names are rounded up to whole seconds.
   const snapshots = (await listBackupFiles(directory, 'snapshot')).filter(({ timeMs }) => timeMs < untilMs + 1_000);
+  const access = await listBackupFiles(directory, 'access');
   // Move the changes files last, so that the reset is detected again after a crash.
-  for (const { path } of [...snapshots, ...(await listBackupFiles(directory, 'changes'))]) {
+  for (const { path } of [...snapshots, ...access, ...(await listBackupFiles(directory, 'changes'))]) {
     await rename(path, join(target, basename(path)));
   }
   return target;

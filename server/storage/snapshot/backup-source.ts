@@ -1,10 +1,11 @@
 /** Selects what to restore from a `rosterctl backup` directory: a snapshot and the changes after it. */
 import { stat } from 'node:fs/promises';
+import { readAccessHistory } from './access-archive.ts';
 import { findLatestValidSnapshot, listBackupFiles } from './backup-directory.ts';
 import { readArchivedChanges } from './change-archive.ts';
 import type { RestoreOptions } from './restore.ts';
 
-export interface BackupSource extends Pick<RestoreOptions, 'file' | 'changesAfter'> {
+export interface BackupSource extends Pick<RestoreOptions, 'file' | 'changesAfter' | 'readAccess'> {
   /** Messages for the operator. The list is complete only after the restore. */
   readonly notes: string[];
 }
@@ -17,11 +18,12 @@ export async function resolveBackupSource(path: string, untilMs: number): Promis
   const found = await stat(path).catch(() => undefined);
   if (found?.isDirectory() !== true) return undefined;
   const notes: string[] = [];
-  const { path: file } = await findLatestValidSnapshot(path, untilMs, (damaged, { message }) => {
+  const { path: file, timeMs } = await findLatestValidSnapshot(path, untilMs, (damaged, { message }) => {
     notes.push(`skipped ${damaged}: ${message}`);
   });
-  if ((await listBackupFiles(path, 'changes')).length === 0) return { file, notes };
-  return { file, notes, changesAfter: (revision) => readChangesWithNote(path, revision, untilMs, notes) };
+  const source = { file, notes, readAccess: () => readAccessHistory(path, timeMs, untilMs) };
+  if ((await listBackupFiles(path, 'changes')).length === 0) return source;
+  return { ...source, changesAfter: (revision) => readChangesWithNote(path, revision, untilMs, notes) };
 }
 
 async function* readChangesWithNote(

@@ -1,15 +1,11 @@
-/**
- * The changes between two snapshots, as written by `rosterctl backup --archive`. A file is a sequence of records, each
- * with a length and checksum. Reading stops at the first incomplete record, because the writer may have been killed.
- */
-import { createReadStream } from 'node:fs';
-import { crc32 } from 'node:zlib';
+/** The changes to keys between two snapshots, as written by `rosterctl backup --archive`. */
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { decode, encode } from '../../../core/wire/binary.ts';
 import { AuthorRecord } from '../../../core/wire/history.ts';
 import { Event } from '../../../core/wire/messages.ts';
 import { counter, type Decoded, message, repeated, revision, sub } from '../../../core/wire/schema.ts';
 import { listBackupFiles } from './backup-directory.ts';
+import { frameRecord, readRecordFile } from './record-file.ts';
 
 /**
  * All changes in one revision. A record without events confirms that there were no other changes up to that revision.
@@ -24,36 +20,12 @@ export const ArchivedChanges = message('roster.ArchivedChanges', {
 });
 export type ArchivedChanges = Decoded<typeof ArchivedChanges>;
 
-/** Length and checksum. */
-const PREFIX_BYTES = 8;
-/** Larger than any transaction. */
-const RECORD_BYTES_MAX = 256 * 1024 * 1024;
-const READ_BYTES = 1024 * 1024;
-
 export function encodeArchiveRecord(changes: ArchivedChanges): Uint8Array {
-  const body = encode(ArchivedChanges, changes);
-  const prefix = Buffer.alloc(PREFIX_BYTES);
-  prefix.writeUInt32BE(body.length, 0);
-  prefix.writeUInt32BE(crc32(body), 4);
-  return Buffer.concat([prefix, body]);
+  return frameRecord(encode(ArchivedChanges, changes));
 }
 
 export async function* readArchiveFile(path: string): AsyncGenerator<ArchivedChanges, void> {
-  let buffered: Buffer = Buffer.alloc(0);
-  for await (const chunk of createReadStream(path, { highWaterMark: READ_BYTES }) as AsyncIterable<Buffer>) {
-    buffered = buffered.length === 0 ? chunk : Buffer.concat([buffered, chunk]);
-    let at = 0;
-    while (buffered.length - at >= PREFIX_BYTES) {
-      const end = at + PREFIX_BYTES + buffered.readUInt32BE(at);
-      if (end - at > RECORD_BYTES_MAX) return;
-      if (end > buffered.length) break;
-      const body = buffered.subarray(at + PREFIX_BYTES, end);
-      if (crc32(body) !== buffered.readUInt32BE(at + 4)) return;
-      yield decode(ArchivedChanges, body);
-      at = end;
-    }
-    buffered = buffered.subarray(at);
-  }
+  for await (const body of readRecordFile(path)) yield decode(ArchivedChanges, body);
 }
 
 /**

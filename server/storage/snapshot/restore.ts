@@ -1,6 +1,6 @@
 /**
  * Restores a snapshot into a data directory for a member of a new cluster. Keys, leases, users, and roles come from the
- * snapshot; the members, IDs, and log are new. An interrupted restore leaves nothing that could be mistaken for a data
+ * snapshot and its archive; the members, IDs, and log are new. An interrupted restore leaves nothing that could be mistaken for a data
  * directory. Does not need a running server.
  */
 import fs from 'node:fs';
@@ -21,11 +21,13 @@ import { openDataDir } from '../disk/data-dir.ts';
 import { fromCallback } from '../disk/from-callback.ts';
 import { LmdbBackend } from '../disk/lmdb-backend.ts';
 import { inheritOwner } from '../disk/ownership.ts';
+import type { AccessHistory } from './access-archive.ts';
 import type { ArchivedChanges } from './change-archive.ts';
 import { SnapshotFile } from './file.ts';
 import type { SnapshotFacts } from './format.ts';
 import { COMMIT_BYTES, commitBackend, copyRows, createLog } from './new-state.ts';
 import { replayChanges } from './replay.ts';
+import { replayAccess } from './replay-access.ts';
 
 export interface RestoreOptions extends InitialFlags {
   readonly file: string;
@@ -42,6 +44,8 @@ export interface RestoreOptions extends InitialFlags {
   readonly bumpRevision: number;
   /** Returns the changes to apply on top of the snapshot, all after its `revision`. */
   readonly changesAfter?: (revision: number) => AsyncIterable<ArchivedChanges>;
+  /** Returns the users, roles and credentials that were archived after the snapshot. */
+  readonly readAccess?: () => Promise<AccessHistory | undefined>;
   /** See SnapshotFileOptions. */
   readonly onRead?: ((bytes: number, total: number) => void) | undefined;
 }
@@ -51,11 +55,11 @@ export interface RestoreResult {
   readonly revision: number;
   /** The origin of the snapshot. */
   readonly facts: SnapshotFacts;
-  /** Whether the snapshot has tokens, host credentials or revocations. */
-  readonly hasCredentials: boolean;
+  /** Up to when revocations are known, and the changes that were undone. Undefined if only the snapshot is known. */
+  readonly access: { readonly knownUntilMs: number; readonly undone: readonly string[] } | undefined;
 }
 
-type VerifiedState = Pick<RestoreResult, 'revision' | 'hasCredentials'>;
+type VerifiedState = Pick<RestoreResult, 'revision' | 'access'>;
 
 /** The restored state's log position. No member will ever request this entry, because all members start with it. */
 const INITIAL_LOG_POSITION = { index: 1, term: 1, release: '' } as const;
@@ -117,15 +121,18 @@ async function buildDataDir(
     try {
       const copied = await copyRows(file, backend);
       const added = await addChanges(backend, options.changesAfter?.(copied));
-      writeCluster(backend, options, formatOrigin(file.facts, options.bumpRevision, added));
+      const history = await options.readAccess?.();
+      const replay = history && replayAccess(backend, history);
+      writeCluster(backend, options, formatOrigin(file.facts, options.bumpRevision, added, replay?.checksum));
       await commitBackend(backend);
-      const { revision, hasCredentials } = await verifyState(backend);
+      const revision = await verifyState(backend);
       if (options.bumpRevision > 0) {
         scheduleCompaction(backend, revision + options.bumpRevision);
         await commitBackend(backend);
       }
       await createLog(dataDir.walPath, identity, INITIAL_LOG_POSITION);
-      return { revision: revision + options.bumpRevision, hasCredentials };
+      const access = history && replay && { knownUntilMs: history.latest.timeMs, undone: replay.undone };
+      return { revision: revision + options.bumpRevision, access };
     } finally {
       await fromCallback((done) => backend.close(done));
     }
@@ -171,16 +178,21 @@ function writeCluster(backend: Backend, flags: InitialFlags, origin: string): vo
  * Builds the {@link Membership.origin} value, which reveals that a member restored on its own does not belong to the
  * running cluster.
  */
-function formatOrigin({ cluster_id, index, term }: SnapshotFacts, bumpRevision: number, added: number): string {
-  return `${cluster_id.toString(16)}-${term}-${index}-${bumpRevision}${added === 0 ? '' : `-${added}`}`;
+function formatOrigin(
+  { cluster_id, index, term }: SnapshotFacts,
+  bumpRevision: number,
+  added: number,
+  accessChecksum: number | undefined,
+): string {
+  const archived = [added || undefined, accessChecksum?.toString(16)].filter((part) => part !== undefined);
+  return [cluster_id.toString(16), term, index, bumpRevision, ...archived].join('-');
 }
 
-/** Loads the whole state as startup would. Throws a RosterError if the state is inconsistent. */
-async function verifyState(backend: Backend): Promise<VerifiedState> {
+/** Loads the whole state as startup would, and returns its revision. Throws a RosterError if the state is inconsistent. */
+async function verifyState(backend: Backend): Promise<number> {
   const machine = createStateMachine({ backend, clock: { nowMs: () => 0 } });
   for (const _ of machine.restore()) await nextTurn();
-  const { size, revokedHosts, revokedCertificates } = machine.auth.credentials;
-  return { revision: machine.store.revision, hasCredentials: size + revokedHosts.size + revokedCertificates.size > 0 };
+  return machine.store.revision;
 }
 
 /** Moves the marker file last, because without it the directory is not recognized as a data directory. */

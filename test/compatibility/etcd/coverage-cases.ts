@@ -157,6 +157,7 @@ const credentialCases: Case[] = [
   ),
   ...toCases(`${CREDENTIALS}TokenExchange`, { user: 'root', password: 'root', hash, ttl_seconds: 60 }),
   ...toCases(`${CREDENTIALS}List`, { cursor: hash }),
+  ...toCases(`${CREDENTIALS}AccessExport`, { cursor: 'authUsers/', known_version: 'v' }),
   ...toCases(`${CREDENTIALS}HostEnroll`, { join_secret: 'x', name: 'n', hash }),
   ...toCases(`${CREDENTIALS}HostCheckIn`, { boot_id: 'b', ca_digest: 'c' }),
   ...toCases(`${CREDENTIALS}CertificateRevoke`, { name: '', issued_before: 1, revoked_ms: 1 }),

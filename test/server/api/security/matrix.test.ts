@@ -195,7 +195,7 @@ const CASES: Case[] = [
   ...['TokenCreate', 'TokenRevoke', 'HostRevoke', 'HostForget', 'CertificateRevoke'].map((method) =>
     credentials(method, ROOT_ONLY),
   ),
-  ...['List', 'RejectedHosts', 'RevocationList'].map((method) => credentials(method, ROOT_ONLY)),
+  ...['List', 'RejectedHosts', 'RevocationList', 'AccessExport'].map((method) => credentials(method, ROOT_ONLY)),
   lock('Lock', 'with a permitted name', READ_WRITERS, { name: 'b', lease: LOCK_LEASE }),
   lock('Lock', 'with a forbidden name', ROOT_ONLY, { name: 'y', lease: FORBIDDEN_LEASE }),
   lock('Unlock', 'with a permitted key', WRITERS, { key: 'b/8' }),

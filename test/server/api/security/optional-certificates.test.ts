@@ -63,6 +63,7 @@ const RPC_EXPOSURES: ReadonlyMap<string, Exposure> = new Map([
   ...classify('private', '/etcdserverpb.Auth/Role', 'Add Get List Delete GrantPermission RevokePermission'),
   ...classify('private', '/roster.Credentials/', 'TokenCreate TokenRevoke TokenLogout Identity List RejectedHosts'),
   ...classify('private', '/roster.Credentials/', 'HostCheckIn HostRevoke HostForget CertificateRevoke RevocationList'),
+  ...classify('private', '/roster.Credentials/', 'AccessExport'),
 ]);
 
 /** The JSON gateway's routes have the exposure of their RPC. */
