@@ -78,7 +78,9 @@ export function wildcardList(help: string): Flag<readonly string[]> {
 /** Origins as browsers send them (`https://host`, with a port only if it is not the default), or `*` for any. */
 export function originList(help: string): Flag<readonly string[]> {
   const words = wildcardList(help);
-  return { ...words, parse: (value) => words.parse(value).map((word) => (word === '*' ? word : checkOrigin(word))) };
+  const { parse } = list('');
+  const toOrigins = (sent: readonly string[]) => (sent.includes('*') ? ['*'] : sent.map(checkOrigin));
+  return { ...words, initial: [], parse: (value) => toOrigins(parse(value)) };
 }
 
 /** Returns undefined if `value` is not an origin. */

@@ -40,8 +40,6 @@ const BATCH_INTERVAL_MS = 5000;
 /** etcd's default. */
 export const DEFAULT_PEER_URL = 'http://localhost:2380';
 
-/** The default for --cors. Unlike an explicit `--cors '*'`, it may allow fewer origins (see access-control.ts). */
-export const DEFAULT_CORS_ORIGINS: readonly string[] = ['*'];
 
 export const serveFlags = {
   name: text('default', 'human-readable name for this member'),
@@ -193,10 +191,7 @@ export const serveFlags = {
   'listen-client-http-urls': optionalUrls(
     'URLs to listen on for HTTP only; --listen-client-urls then serves only gRPC (default: both share the same URLs)',
   ),
-  cors: {
-    ...originList('origins allowed to make cross-origin API requests, such as https://example.com'),
-    initial: DEFAULT_CORS_ORIGINS,
-  },
+  cors: originList('origins whose web pages may call the API, such as https://example.com'),
   'host-whitelist': wildcardList('allowed Host headers for HTTP requests without TLS; protects against DNS rebinding'),
   'listen-metrics-urls': optionalUrls('additional URLs that serve only /metrics, /health, /livez and /readyz'),
   metrics: choice('basic', ['basic', 'extensive'], "level of detail for /metrics; 'extensive' adds RPC durations"),

@@ -10,7 +10,8 @@ import { describeTokenFault, isSecret } from '../../client/credentials/token-sec
 import { RosterError, rosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
-import { lacksClientCertificate } from '../api/http/access-control.ts';
+import { isSecure, lacksClientCertificate } from '../api/http/access-control.ts';
+import { isKnownHost, parseRequestHost } from '../api/http/browser-origin.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
 import { ROSTER_VERSION } from '../config/version.ts';
 import { Assets } from './assets.ts';
@@ -18,8 +19,6 @@ import {
   type ConsoleMode,
   findReadOnlyReason,
   isCrossOrigin,
-  isKnownHost,
-  parseRequestHost,
   readConnection,
 } from './guards.ts';
 import { Logins } from './logins.ts';
@@ -215,7 +214,8 @@ class Console {
 
   #checkOrigin(c: Context): Response | undefined {
     const { allowedHosts, onHostRejected } = this.#options;
-    if (!isKnownHost(c, allowedHosts)) {
+    // Over TLS, the certificate already prevents DNS rebinding.
+    if (!isSecure(readConnection(c)) && !isKnownHost(c, allowedHosts)) {
       const host = parseRequestHost(c);
       onHostRejected(host);
       return c.text(

@@ -1,11 +1,9 @@
 /**
- * Request guards for the console: Host header validation, cross-site request checks, and write restrictions while
+ * Request guards for the console: cross-site request checks, and write restrictions while
  * authentication is disabled. They inspect only headers and addresses; the store enforces permissions.
  */
-import { hostname } from 'node:os';
 import type { Context } from 'hono';
 import type { HttpEnvironment } from '../api/http/access-control.ts';
-import { isSecure, parseHostname } from '../api/http/access-control.ts';
 
 export type ConsoleMode = 'read-only' | 'on';
 
@@ -27,29 +25,7 @@ export function readConnection(c: Context): ConnectionEnvironment {
 /** Headers added by proxies. A proxy on the same host makes every client appear local. */
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
 
-/** Matches IPv4 addresses and unbracketed IPv6 addresses. These are safe because DNS rebinding requires a hostname. */
-const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|[0-9a-f]*:[0-9a-f:.]*)$/i;
 const LOOPBACK = /^(?:::ffff:)?127\.\d{1,3}\.\d{1,3}\.\d{1,3}$|^::1$/;
-
-/**
- * Whether the Host header names this member. In a DNS rebinding attack, another site's name resolves to this host, but
- * its pages still send that site's name. Over TLS, the certificate already prevents this.
- */
-export function isKnownHost(c: Context, names: ReadonlySet<string>): boolean {
-  if (isSecure(readConnection(c))) return true;
-  const host = parseRequestHost(c);
-  return IP_ADDRESS.test(host) || host === 'localhost' || host.endsWith('.localhost') || names.has(host);
-}
-
-export function parseRequestHost(c: Context): string {
-  return parseHostname(c.req.header('host') ?? new URL(c.req.url).host).toLowerCase();
-}
-
-/** Returns the allowed hostnames: the OS hostname, the hosts in this member's URLs, and --host-whitelist. */
-export function listKnownHosts(urls: readonly string[], hostWhitelist: readonly string[]): Set<string> {
-  const names = [hostname(), ...urls.map((url) => parseHostname(new URL(url).host)), ...hostWhitelist];
-  return new Set(names.map((name) => name.toLowerCase()));
-}
 
 /** Whether the browser reports that the request came from another site or port. */
 export function isCrossOrigin(c: Context): boolean {

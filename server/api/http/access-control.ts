@@ -4,6 +4,14 @@ import { TLSSocket } from 'node:tls';
 import type { Context, MiddlewareHandler } from 'hono';
 import { parseOrigin } from '../../../lib/flags/values.ts';
 import { isCertificateMissing, readCommonName } from '../../../lib/grpc/http2/common-name.ts';
+import {
+  isCrossOriginPage,
+  isInsecurePage,
+  isKnownHost,
+  isLoopbackPage,
+  parseHostname,
+  readRequestHost,
+} from './browser-origin.ts';
 
 /** A request's connection details: the HTTP/1.1 message, or the listener's information about an HTTP/2 connection. */
 export interface HttpEnvironment {
@@ -27,14 +35,12 @@ export function lacksClientCertificate(environment: HttpEnvironment | undefined)
 }
 
 export interface AccessControl {
-  /** Normalized origins, or just `*`. */
+  /** The other origins whose pages may call this server, normalized, or just `*`. */
   readonly cors: readonly string[];
   /** Allowed Host header values, or just `*`. Not checked over TLS, where the certificate identifies the server. */
   readonly hostWhitelist: readonly string[];
   /** Called when a request is rejected because of its Host header. */
   readonly onHostRejected?: (host: string) => void;
-  /** Whether to reject cross-site requests. Takes precedence over {@link cors}. */
-  readonly rejectsCrossSite?: () => boolean;
   readonly onCrossSiteRequest?: (origin: string) => void;
 }
 
@@ -43,38 +49,63 @@ const MISDIRECTED_REQUEST = 421;
 const KV_ALLOWED_HEADERS = ', if-match, if-none-match, last-event-id, x-roster-author, x-roster-reason';
 const KV_EXPOSED_HEADERS =
   'etag, x-roster-revision, x-roster-create-revision, x-roster-version, x-roster-lease, x-roster-count';
+/** Without TLS, a request for a script or an image does not reveal its page, so the browser must withhold the response. */
+const NO_CORS_HEADERS = { 'Cross-Origin-Resource-Policy': 'same-origin' };
 
 const COMMON_NAME_IGNORED_MESSAGE =
   'CommonName of client sending a request against gateway will be ignored and not used as expected';
 
-/** Rejects unknown hosts, responds to OPTIONS and adds the CORS headers (etcd: embed.accessController). */
+/**
+ * Rejects unknown hosts and other sites' pages, responds to OPTIONS and adds the CORS headers (etcd:
+ * embed.accessController).
+ */
 export function accessControl(control: AccessControl): MiddlewareHandler {
-  const { cors, hostWhitelist, onHostRejected, rejectsCrossSite, onCrossSiteRequest } = control;
-  const matchOrigin = (sent: string | undefined) => {
-    if (cors.includes('*')) return '*';
-    const origin = sent === undefined ? undefined : parseOrigin(sent);
-    return origin !== undefined && cors.includes(origin) ? sent : undefined;
-  };
+  const { cors, hostWhitelist, onHostRejected, onCrossSiteRequest } = control;
+  const allowsAny = cors.includes('*');
   return async (c, next) => {
     if (!hostWhitelist.includes('*') && !isSecure(c.env as HttpEnvironment | undefined)) {
-      const host = parseHostname(c.req.header('host') ?? new URL(c.req.url).host);
+      const host = parseHostname(readRequestHost(c));
       if (!hostWhitelist.includes(host)) {
         onHostRejected?.(host);
         return c.text(formatUnknownHostError(host), MISDIRECTED_REQUEST);
       }
     }
-    if (rejectsCrossSite?.() === true && isCrossSite(c)) {
-      const site = c.req.header('origin') ?? 'another site';
-      onCrossSiteRequest?.(site);
-      return c.text(formatCrossSiteError(site), 403);
-    }
-    const origin = matchOrigin(c.req.header('origin'));
-    const headers = origin === undefined ? {} : buildCorsHeaders(origin, cors.includes('*'), c.req.path);
+    const origin = c.req.header('origin');
+    const isAllowed = allowsAny || (origin !== undefined && (isListed(cors, origin) || isLoopbackPage(c)));
+    if (!isAllowed && isCrossOriginPage(c)) return rejectPage(c, origin ?? 'another site', onCrossSiteRequest);
+    const headers = isAllowed ? buildCorsHeaders(allowsAny ? '*' : origin!, allowsAny, c.req.path) : NO_CORS_HEADERS;
     if (c.req.method === 'OPTIONS') return c.body(null, 200, headers);
     await next();
     for (const [name, value] of Object.entries(headers)) c.res.headers.set(name, value);
     return undefined;
   };
+}
+
+/**
+ * Rejects pages that may have reached this member by DNS rebinding, which makes another site look like the member's
+ * own. Other clients may use any hostname. With TLS or authentication, such a page gains nothing.
+ */
+export function rejectRebinding(
+  { cors, onCrossSiteRequest }: AccessControl,
+  knownHosts: ReadonlySet<string>,
+  authEnabled: () => boolean,
+): MiddlewareHandler {
+  return async (c, next) => {
+    const isExempt = authEnabled() || isSecure(c.env as HttpEnvironment | undefined) || cors.includes('*');
+    if (isExempt || !isInsecurePage(c) || isKnownHost(c, knownHosts)) return next();
+    const page = c.req.header('origin') ?? `http://${readRequestHost(c)}`;
+    return isListed(cors, page) ? next() : rejectPage(c, page, onCrossSiteRequest);
+  };
+}
+
+function isListed(cors: readonly string[], origin: string): boolean {
+  return cors.includes(parseOrigin(origin) ?? '');
+}
+
+function rejectPage(c: Context, site: string, onRejected: AccessControl['onCrossSiteRequest']): Response {
+  onRejected?.(site);
+  const allowed = parseOrigin(site) ?? 'https://HOST';
+  return c.text(`Cross-origin request from ${site} rejected. To allow it, start the member with --cors ${allowed}\n`, 403);
 }
 
 /**
@@ -102,41 +133,10 @@ function buildCorsHeaders(origin: string, allowsAnyOrigin: boolean, path: string
   };
 }
 
-const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|::1)$/;
-
-/**
- * Whether the request comes from a page served by neither this server nor localhost. Behind a proxy, the Host header
- * may differ from the page's host, but browsers still report the request as same-origin.
- */
-function isCrossSite(c: Context): boolean {
-  const site = c.req.header('sec-fetch-site');
-  if (site === 'same-origin' || site === 'none') return false;
-  const origin = c.req.header('origin');
-  if (origin !== undefined) {
-    const host = URL.canParse(origin) ? new URL(origin).host : '';
-    return host !== c.req.header('host') && !LOOPBACK_NAME.test(parseHostname(host));
-  }
-  // Read-only requests can lack an Origin header. Allow them cross-site only for navigation, such as following a link.
-  return site === 'cross-site' && c.req.header('sec-fetch-mode') !== 'navigate';
-}
-
-function formatCrossSiteError(site: string): string {
-  const allowed = parseOrigin(site) ?? 'https://HOST';
-  return (
-    `Cross-origin request from ${site} rejected because authentication is disabled. ` +
-    `To allow it, start the server with --cors ${allowed}\n`
-  );
-}
-
 /** HTTP/2 requests reach the app only over TLS. */
 export function isSecure(environment: HttpEnvironment | undefined): boolean {
   const socket = environment?.incoming?.socket;
   return socket === undefined ? environment !== undefined && 'commonName' in environment : socket instanceof TLSSocket;
-}
-
-/** Strips the port and any IPv6 brackets. */
-export function parseHostname(host: string): string {
-  return host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
 }
 
 /** Matches etcd's message (embed.errCVE20185702). */

@@ -35,13 +35,6 @@ export function checkWildcardUrls(flags: ServeFlags, isNew: boolean): string[] {
   );
 }
 
-/** Whether the client URLs are reachable only from this host. */
-export function listensLocally(flags: ServeFlags): boolean {
-  return [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].every(
-    (url) => !isRemotelyReachable(url),
-  );
-}
-
 export function isRemotelyReachable(url: string): boolean {
   return /^https?:/.test(url) && !LOOPBACK_URL_PATTERN.test(url);
 }

@@ -1,6 +1,7 @@
 /** The proxy's HTTP endpoints for metrics and health. Only members serve the JSON gateway. */
 import { Hono } from 'hono';
 import type { Registry } from 'prom-client';
+import { isCrossOriginPage } from '../../api/http/browser-origin.ts';
 import type { ClientApps } from '../../api/listeners/client-listeners.ts';
 import { scrape } from '../../api/monitoring/scrape.ts';
 import { ETCD_VERSION } from '../../config/version.ts';
@@ -16,6 +17,7 @@ export function createProxyApps(
     onBug(error);
     return c.text('internal error\n', 500);
   });
+  app.use(async (c, next) => (isCrossOriginPage(c) ? c.text('cross-origin requests are not allowed\n', 403) : next()));
   for (const path of ['/metrics', '/proxy/metrics']) {
     app.get(path, async (c) => c.text(await scrape(metrics), 200, { 'Content-Type': metrics.contentType }));
   }

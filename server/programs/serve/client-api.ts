@@ -1,11 +1,12 @@
 /** A member's client-facing API: the HTTP apps built on its RPCs, and the listeners that serve both. */
 import type { CredentialStore } from '../../../core/auth/credentials.ts';
+import type { AccessControl } from '../../api/http/access-control.ts';
 import { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import { createMetrics } from '../../api/monitoring/metrics.ts';
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
-import { DEFAULT_CORS_ORIGINS, type ServeFlags } from '../../config/serve-flags.ts';
+import type { ServeFlags } from '../../config/serve-flags.ts';
 import { ClusterState } from '../../console/cluster.ts';
 import type { LeaderChanges } from '../../member/measurements/leader-changes.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
@@ -13,7 +14,6 @@ import type { Peers } from '../../member/peer/peers.ts';
 import type { CertificateValidity } from '../../member/problems/certificates.ts';
 import type { Problem } from '../../member/problems/problem.ts';
 import { checkProductionSettings } from '../../member/start/production-settings.ts';
-import { listensLocally } from '../../member/start/start-warnings.ts';
 import type { Storage } from '../../member/start/storage.ts';
 import { RevokedNames } from '../../transport/tls/revoked-names.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
@@ -66,23 +66,15 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     ask: (peerUrls, timeoutMs) => peers.status(peerUrls, timeoutMs),
   });
   const onBug = (error: Error) => log.error({ error }, 'request failed with an unexpected error');
-  const isLocal = listensLocally(flags);
-  const monitoring = { context, methods, metrics, health, isServingClients: () => listeners.isOpen, onBug };
+  const access: AccessControl = {
+    cors: flags.cors,
+    hostWhitelist: flags['host-whitelist'],
+    onHostRejected: (host) => log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
+    onCrossSiteRequest: (origin) => log.warn({ origin }, 'rejected a cross-origin request; allow the origin with --cors'),
+  };
+  const monitoring = { context, methods, access, metrics, health, isServingClients: () => listeners.isOpen, onBug };
   const client = createClientApp({
     ...monitoring,
-    access: {
-      cors: flags.cors,
-      hostWhitelist: flags['host-whitelist'],
-      onHostRejected: (host) =>
-        log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
-      // Other hosts cannot reach a loopback-only store, but any web page open in a local browser could.
-      rejectsCrossSite: () => flags.cors === DEFAULT_CORS_ORIGINS && isLocal && !machine.auth.enabled,
-      onCrossSiteRequest: (origin) =>
-        log.warn(
-          { origin },
-          'rejected a cross-origin request because authentication is disabled; allow the origin with --cors',
-        ),
-    },
     pprof: flags['enable-pprof'],
     gateway: flags['enable-grpc-gateway'],
     hasStrictLabels: flags['config-strict-labels'],

@@ -4,8 +4,9 @@ import { getPath } from 'hono/utils/url';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { mountGateway } from '../../api/gateway/gateway.ts';
 import { normalizeGatewayPath } from '../../api/gateway/legacy-prefix.ts';
-import { type AccessControl, accessControl, rejectCommonNames } from '../../api/http/access-control.ts';
+import { type AccessControl, accessControl, rejectCommonNames, rejectRebinding } from '../../api/http/access-control.ts';
 import { createApp, type Feature } from '../../api/http/app.ts';
+import { listKnownHosts } from '../../api/http/browser-origin.ts';
 import { createKvApp } from '../../api/kv/app.ts';
 import { createCredentialGate } from '../../api/kv/credential-gate.ts';
 import { readKeyPath } from '../../api/kv/target.ts';
@@ -20,12 +21,12 @@ import { mountV2, type V2Options } from '../../api/v2/mount.ts';
 import { buildVersions } from '../../config/version.ts';
 import type { ClusterState } from '../../console/cluster.ts';
 import { mountConsole } from '../../console/console.ts';
-import { listKnownHosts } from '../../console/guards.ts';
 import { CONSOLE_PATHS } from '../../console/openapi.ts';
 
 export interface MonitoringOptions {
   context: RpcContext;
   methods: readonly Method[];
+  access: AccessControl;
   metrics: Metrics;
   health: HealthCounts;
   isServingClients: () => boolean;
@@ -34,7 +35,6 @@ export interface MonitoringOptions {
 }
 
 export interface ClientAppOptions extends MonitoringOptions {
-  access: AccessControl;
   /** See --enable-pprof. */
   pprof: boolean;
   gateway: boolean;
@@ -57,10 +57,12 @@ export function createClientApp(options: ClientAppOptions): Hono {
   const { context, methods, maxRequestBytes, v2 } = options;
   const { machine } = context;
   const morePaths = { ...CONFIG_PATHS, ...(options.console.mode === 'off' ? {} : CONSOLE_PATHS) };
+  const knownHosts = listKnownHosts(options.console.urls, options.access.hostWhitelist);
   const features: Feature[] = [
     // Must come first, because the CORS headers must not apply to cookie-authenticated routes.
-    createConsoleFeature(options),
+    createConsoleFeature(options, knownHosts),
     (app) => app.use(accessControl(options.access)),
+    (app) => app.use(rejectRebinding(options.access, knownHosts, () => machine.auth.enabled)),
     // The console has its own gate. Every other feature must come after this one.
     createGateFeature(options),
     createMonitoringFeature(options),
@@ -84,23 +86,24 @@ export function createClientApp(options: ClientAppOptions): Hono {
   });
 }
 
-function createConsoleFeature({ console, access, ...options }: ClientAppOptions): Feature {
-  const { mode, cluster, urls } = console;
+function createConsoleFeature({ console, access, ...options }: ClientAppOptions, allowedHosts: ReadonlySet<string>): Feature {
+  const { mode, cluster } = console;
   if (mode === 'off') return () => {};
-  const names = listKnownHosts(urls, access.hostWhitelist);
   return (app) =>
     mountConsole(app, {
       ...options,
       mode,
       cluster,
-      allowedHosts: names,
+      allowedHosts,
       onHostRejected: access.onHostRejected ?? (() => {}),
     });
 }
 
 /** Creates the app served on --listen-metrics-urls, which has only probes and metrics. */
 export function createMonitoringApp(options: MonitoringOptions): Hono {
-  return createApp({ features: [createGateFeature(options), createMonitoringFeature(options)], onBug: options.onBug });
+  // As in etcd, --host-whitelist does not apply to these URLs.
+  const access: Feature = (app) => app.use(accessControl({ ...options.access, hostWhitelist: ['*'] }));
+  return createApp({ features: [access, createGateFeature(options), createMonitoringFeature(options)], onBug: options.onBug });
 }
 
 function createGateFeature({ context, methods }: MonitoringOptions): Feature {

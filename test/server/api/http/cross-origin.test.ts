@@ -1,12 +1,16 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { freePort } from '../../../support/ports.ts';
 import { send } from '../kv/http-requests.ts';
 import { TestMember } from '../security/member.ts';
 
-/** Cross-origin browser access to a store that is reachable only from the user's machine. */
+/** Cross-origin browser access to a store. */
 
 let member: TestMember;
+let metricsUrl: string;
 beforeAll(async () => {
-  member = await TestMember.start();
+  metricsUrl = `http://127.0.0.1:${await freePort()}`;
+  member = await TestMember.start('--listen-metrics-urls', metricsUrl, '--cors', '');
 });
 afterAll(() => member.stop());
 
@@ -21,7 +25,7 @@ const put = async (headers: Record<string, string>, target = member) =>
   ).status;
 const crossOrigin = { origin: 'https://other.example' };
 
-describe('a local store without users', () => {
+describe('a store without users', () => {
   it('rejects cross-origin requests on every API and explains how to allow them', async () => {
     expect(await put(crossOrigin)).toBe(403);
     expect(await put({ origin: 'null' })).toBe(403);
@@ -32,6 +36,9 @@ describe('a local store without users', () => {
     }
     const image = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' };
     expect((await send(member.url, '/kv/k', { headers: image })).status).toBe(403);
+    expect((await send(member.url, '/kv/k')).headers['cross-origin-resource-policy']).toBe('same-origin');
+    expect((await send(metricsUrl, '/metrics', { headers: crossOrigin })).status).toBe(403);
+    expect(await put({ origin: 'http://localhost:5173', host: '10.0.0.1:2379' })).toBe(403);
     expect(member.lines.join()).toContain('"origin":"https://other.example"');
   });
 
@@ -45,12 +52,40 @@ describe('a local store without users', () => {
     const link = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' };
     expect((await send(member.url, '/kv/k', { headers: link })).status).toBe(200);
   });
+
+  it('rejects a cross-origin WebSocket', async () => {
+    const socket = new WebSocket(`${member.url}/kv/k?watch`, { headers: crossOrigin });
+    const message = await new Promise((resolve) => socket.once('message', resolve));
+    socket.terminate();
+    expect(String(message)).toContain('--cors https://other.example');
+  });
+
+  it('rejects a page that reaches it under a foreign hostname, but no other client', async () => {
+    const host = 'rebound.example:2379';
+    const read = async (headers: Record<string, string>) => (await send(member.url, '/version', { headers })).status;
+    const browser = { 'user-agent': 'Mozilla/5.0', 'accept-language': 'en' };
+    expect(await put({ host, origin: `http://${host}` })).toBe(403);
+    expect(await read({ host, ...browser })).toBe(403);
+    expect(await read({ host: '10.0.0.1:2379', ...browser })).toBe(200);
+    expect(await read({ host, 'user-agent': 'Mozilla/5.0 PowerShell/7' })).toBe(200);
+    expect(await put({ host })).toBe(200);
+    // A proxy terminates TLS.
+    expect(await put({ host, origin: `https://${host}` })).toBe(200);
+  });
 });
 
-it('skips the default origin check when --cors is set or authentication is enabled', async () => {
-  const open = await TestMember.start('--cors', '*');
+it.each([
+  ['*', 200],
+  ['https://other.example,http://alias.example', 403],
+])('allows the origins in --cors %s', async (origins, unlistedStatus) => {
+  const open = await TestMember.start('--cors', origins);
   expect(await put(crossOrigin, open)).toBe(200);
+  expect(await put({ host: 'alias.example', origin: 'http://alias.example' }, open)).toBe(200);
+  expect(await put({ origin: 'https://third.example' }, open)).toBe(unlistedStatus);
   await open.stop();
+});
+
+it('rejects cross-origin requests with authentication too, but accepts any hostname', async () => {
   for (const [path, request] of [
     ['UserAdd', { name: 'root', password: 'p' }],
     ['RoleAdd', { name: 'root' }],
@@ -60,7 +95,8 @@ it('skips the default origin check when --cors is set or authentication is enabl
     await member.ok(`/etcdserverpb.Auth/${path}`, request);
   }
   const authorization = await member.login('root', 'p');
-  expect(await put({ ...crossOrigin, authorization })).toBe(200);
+  expect(await put({ ...crossOrigin, authorization })).toBe(403);
+  expect(await put({ host: 'alias.example', origin: 'http://alias.example', authorization })).toBe(200);
 });
 
 it('accepts a 40 KB token', async () => {

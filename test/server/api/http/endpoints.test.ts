@@ -152,7 +152,7 @@ describe('--cors and --host-whitelist', () => {
         expect(await checkOrigin(origin, method)).toEqual([200, origin]);
       }
       for (const origin of ['http://evil.example', 'https://a.example', 'http://a.example:81', 'null']) {
-        expect(await checkOrigin(origin, method)).toEqual([200, null]);
+        expect(await checkOrigin(origin, method)).toEqual([403, null]);
       }
     }
   });

@@ -8,7 +8,7 @@ import { LineStream, type SendOptions, send } from './http-requests.ts';
 const AUTH = '/etcdserverpb.Auth/';
 let member: TestMember;
 beforeAll(async () => {
-  member = await TestMember.start();
+  member = await TestMember.start('--cors', 'http://page.test');
   await member.ok(`${AUTH}UserAdd`, { name: 'root', password: 'root' });
   await member.ok(`${AUTH}RoleAdd`, { name: 'root' });
   await member.ok(`${AUTH}UserGrantRole`, { user: 'root', role: 'root' });

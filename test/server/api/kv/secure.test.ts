@@ -74,7 +74,7 @@ it('authenticates by client certificate over every protocol except for cross-ori
     await plain.ok(`${AUTH}UserGrantRole`, { user: 'guest', role: 'root' });
     await plain.ok(`${AUTH}AuthEnable`);
     await plain.pause();
-    member = new TestMember(plain.directory, [...files.flags]);
+    member = new TestMember(plain.directory, [...files.flags, '--cors', 'https://page.test']);
     await member.start('https');
     const { url } = member;
     const guest = { ca: pem.ca, ...pem.guest };

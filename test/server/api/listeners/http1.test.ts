@@ -49,10 +49,10 @@ describe('probes', () => {
     expect(text).toMatch(/^etcd_mvcc_db_total_size_in_bytes \d+$/m);
   });
 
-  it('other origins are allowed by default, as in etcd', async () => {
-    const response = await fetch(`${url}/v3/kv/range`, { method: 'OPTIONS' });
-    expect(response.status).toBe(200);
-    expect(response.headers.get('access-control-allow-origin')).toBe('*');
+  it('other origins are not allowed by default', async () => {
+    const response = await fetch(`${url}/v3/kv/range`, { method: 'OPTIONS', headers: { origin: 'http://page.test' } });
+    expect(response.status).toBe(403);
+    expect(response.headers.get('access-control-allow-origin')).toBeNull();
   });
 
   it('the Keep-Alive header advertises the idle timeout', async () => {
