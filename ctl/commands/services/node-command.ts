@@ -38,7 +38,7 @@ export function addNodeCommand(program: Command, context: Context): void {
     "Revokes an enrolled node's credentials and removes its instances",
     'Covers all programs of the node, and ends the holds of its instances. The name\ncannot enroll again until "rosterctl node forget". Requires the root role.',
   )
-    .option('--force', 'revoke even if hosts of different pools use the name')
+    .option('--force', 'revoke even if the name is unknown, or if hosts of different pools use it')
     .action((name: string, flags: RevokeFlags) => revokeNode(context, name, flags));
   node
     .command('forget <name>')

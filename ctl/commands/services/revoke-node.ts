@@ -5,6 +5,7 @@ import { CredentialCalls } from '../../../client/etcd/credentials.ts';
 import { decodeText, prefixRange } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
 import { del, guarded, unchanged } from '../../../client/kv/txn.ts';
+import { isToken } from '../../../core/auth/credential-listing.ts';
 import { hasCode, RosterError } from '../../../core/errors.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
@@ -42,7 +43,12 @@ export async function revokeNode(context: Context, name: string, { prefix, force
     throw error;
   }
   const calls = new CredentialCalls(context.client);
-  if (!force) rejectNameConflict(await calls.list(context.call), name);
+  if (!force) {
+    const credentials = await calls.list(context.call);
+    rejectNameConflict(credentials, name);
+    const isEnrolled = credentials.some((each) => !isToken(each) && toNodeName(each.name) === name);
+    if (!isEnrolled) await rejectUnknownNode(context, name, prefix);
+  }
   // This comes first, so that the host cannot register again.
   const { revoked, joinTokens } = await calls.revokeHost(name, context.call);
   const instances = await removeNode(context, name, prefix, revoked).catch((cause: unknown) => {
@@ -66,6 +72,25 @@ export async function revokeNode(context: Context, name: string, { prefix, force
   }
 }
 
+/** A node without a credential is still known if it has left records, or has been revoked before. */
+async function rejectUnknownNode(context: Context, name: string, prefix: PrefixFlags['prefix']): Promise<void> {
+  const { hosts } = await new CredentialCalls(context.client).listRevocations(context.call);
+  if (hosts.some((host) => host.name === name)) return;
+  if (partitionRecords(await readNodeRecords(context, prefix), name).own.length > 0) return;
+  if ((await readMarkers(context, name)).pairs.length > 0) return;
+  const error = new CommandError(`nothing was revoked, because there is no node ${quote(name)}`);
+  error.hint = 'rosterctl token hosts lists the enrolled hosts; to keep this name from enrolling anyway, add --force';
+  throw error;
+}
+
+function readNodeRecords(context: Context, prefix: PrefixFlags['prefix']): Promise<FleetView> {
+  return readFleet(context, {
+    prefix,
+    needsAllServices: true,
+    required: ['instances', 'failures', 'markers', 'nodes', 'files'],
+  });
+}
+
 /** Revoking the name would take down another team's host. */
 function rejectNameConflict(credentials: readonly Credential[], name: string): void {
   const conflicts = findNameConflicts(credentials, Date.now()).filter((host) => toNodeName(host.name) === name);
@@ -83,11 +108,7 @@ async function removeNode(
   prefix: PrefixFlags['prefix'],
   revoked: readonly Credential[],
 ): Promise<number> {
-  const view = await readFleet(context, {
-    prefix,
-    needsAllServices: true,
-    required: ['instances', 'failures', 'markers', 'nodes', 'files'],
-  });
+  const view = await readNodeRecords(context, prefix);
   if (revoked.length === 0 && view.nodes.some((node) => node.name === name && node.state === 'alive')) {
     const error = new CommandError(
       `node ${quote(name)} can no longer enroll, but is running without a host credential`,

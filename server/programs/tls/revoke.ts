@@ -13,6 +13,7 @@ import {
   withEtcdctlVariables,
 } from '../../../client/flags/connection.ts';
 import { GrpcStatus, hasCode, otherError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
 import { shell } from '../../../core/util/shell-words.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
 import type { FlagValues } from '../../../lib/flags/table.ts';
@@ -49,6 +50,7 @@ export async function revokeCertificates(
   try {
     if (tls?.cert !== undefined) checkOwnCertificate(new X509Certificate(tls.cert), revocations);
     await checkCluster(client, pki, revocations);
+    await rejectUnknownNames(client, revocations, flags);
     // Certificates that are issued once this command has made its change must not share the revoked second.
     if (!flags['keep-current']) await waitUntilIssuingAfter(now);
     const calls = new CredentialCalls(client);
@@ -128,10 +130,25 @@ async function checkCluster(client: Client, pki: Pki, revocations: readonly Revo
   if (member !== undefined) throw memberError(member.name);
 }
 
+/** A certificate's files may have been deleted, so the cluster's users and earlier revocations count too. */
+async function rejectUnknownNames(client: Client, revocations: readonly Revocation[], { dir }: RevokeFlags): Promise<void> {
+  const missing = revocations.filter(({ currentValidFrom }) => currentValidFrom === undefined);
+  if (missing.length === 0) return;
+  const { users } = await client.call(rpcs.userList, {});
+  const { certificates } = await new CredentialCalls(client).listRevocations();
+  const known = new Set([...users, ...certificates.map(({ name }) => name)]);
+  const name = missing.find((each) => !known.has(each.name))?.name;
+  if (name === undefined) return;
+  throw setupError(
+    `nothing was revoked, because ${dir} has no certificate for ${name} and the cluster has no such user; ` +
+      shell`if the name is correct, first run roster tls client ${name}`,
+  );
+}
+
 function describeRevocation({ name, cutoff, currentValidFrom }: Revocation, { dir }: RevokeFlags): string {
   const time = new Date(cutoff * 1000 + BACKDATE_MS).toISOString().replace('.000', '');
   const lines = [`revoked every certificate issued to ${name} before ${time}`];
-  if (currentValidFrom === undefined) lines.push(`warning: ${dir} has no certificate for ${name}; check the spelling`);
+  if (currentValidFrom === undefined) lines.push(`${dir} has no certificate for ${name}`);
   else if (currentValidFrom >= cutoff) lines.push(`the certificate in ${dir} stays valid`);
   else lines.push(shell`to issue a new one, run roster tls client ${name}`);
   if (cutoff > computeValidFromSeconds())

@@ -159,6 +159,17 @@ it('ends up with one credential wherever the host is interrupted', async () => {
   }
 });
 
+it('node revoke fails for an unknown name, and blocks the name only with --force', async () => {
+  expect(await cluster.ctl('node revoke hots1')).toMatchObject({
+    code: 1,
+    stdout: '',
+    stderr: expect.stringContaining('nothing was revoked, because there is no node "hots1"'),
+  });
+  expect(await cluster.succeed('token hosts')).not.toContain('hots1');
+  for (const line of ['node revoke hots1 --force', 'node revoke hots1', 'node forget hots1'])
+    expect(await cluster.ctl(line)).toMatchObject({ code: 0 });
+});
+
 it('never enrolls again after a revocation, until the name and the credential are both gone', async () => {
   const hosts = [startHost('lost'), startHost('lost', { program: 'exec' })];
   for (const host of hosts) expect(await host.identify()).toMatch(/^lost/);

@@ -114,6 +114,16 @@ it("revokes root's certificate only once it has been replaced", async () => {
   expect((await ctl('lost', 'put a 1 --dial-timeout 300ms')).code).not.toBe(0);
 });
 
+it('revokes nothing if a name is unknown, but accepts a user whose certificate files are gone', async () => {
+  const { tls, ctl, revoke } = await startSecureMember();
+  await tls('client app');
+  await ctl('root', 'user add app --no-password');
+  await expect(revoke('app alcie')).rejects.toThrow(/^nothing was revoked, because .* has no certificate for alcie/);
+  expect(await ctl('app', 'member list')).toMatchObject({ code: 0 });
+  await ctl('root', 'user add alice --no-password');
+  expect(await revoke('alice')).toContain('revoked every certificate issued to alice');
+});
+
 it('rejects a member, a user without the root role, and the directory of another cluster', async () => {
   const { tls, path, url, ctl, revoke } = await startSecureMember();
   await expect(revoke('a')).rejects.toThrow('a is a member');
