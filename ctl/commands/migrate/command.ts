@@ -4,6 +4,7 @@
  */
 import type { Command } from 'commander';
 import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { readAuthStatus } from '../../../client/etcd/auth-status.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { LISTEN_FLAG, withMonitor } from '../../connection/monitor.ts';
@@ -221,18 +222,20 @@ async function catchUp(migration: Migration, start: number): Promise<Replication
   }
 }
 
+/** Throws if the target stays open to everyone, so that no script switches clients to it. */
 async function enableAuth({ context, to }: Migration, passwordsCopied: boolean): Promise<void> {
-  if (!passwordsCopied) {
-    context.warn(
-      `Authentication is still disabled on ${to.name} because passwords were not copied. Set the root password, then run rosterctl auth enable`,
-    );
-    return;
+  const disabledError = (reason: string, remedy: string) => {
+    const failure = new CommandError(`all keys were copied, but cannot enable authentication on ${to.name}: ${reason}`);
+    failure.hint = `before you switch clients, ${remedy} on the target`;
+    return failure;
+  };
+  if (!passwordsCopied && !(await readAuthStatus(to.client, to.call)).enabled) {
+    throw disabledError('it cannot import passwords', 'run rosterctl user passwd root and rosterctl auth enable');
   }
   try {
     await to.client.call(rpcs.authEnable, {}, to.call);
-    context.print(`Enabled authentication on ${to.name} to match the source.`);
   } catch (error) {
-    if (!(error instanceof RosterError)) throw error;
-    context.warn(`cannot enable authentication on ${to.name}: ${error.message}`);
+    throw error instanceof RosterError ? disabledError(error.message, 'run rosterctl auth enable') : error;
   }
+  context.print(`Enabled authentication on ${to.name} to match the source.`);
 }

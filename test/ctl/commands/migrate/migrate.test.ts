@@ -25,6 +25,7 @@ interface Store {
 }
 
 const etcd = findPeer('etcd');
+const oldestEtcd = findPeer('etcd-oldest');
 const stores: Store[] = [];
 afterEach(async () => {
   for (const { client, server } of stores.splice(0)) {
@@ -275,6 +276,19 @@ describe('rosterctl migrate', () => {
     expect(await get("ann:ann's")).toMatchObject({ code: 0, stdout: '/a\n1\n' });
     expect((await get('ann:wrong')).code).toBe(2);
     expect((await get(`ann:${'x'.repeat(10)}`)).code).toBe(2);
+  });
+
+  it.skipIf(oldestEtcd === undefined)('fails if it cannot enable authentication on the target', async () => {
+    const [from, to] = [await connectStore(startEmbedded()), await connectStore(startEtcd(oldestEtcd!))];
+    await from.client.put('/a', '1');
+    await from.client.call(rpcs.userAdd, { name: 'root', password: 'pw' });
+    await from.client.call(rpcs.userGrantRole, { user: 'root', role: 'root' });
+    await from.client.call(rpcs.roleAdd, { name: 'root' });
+    await from.client.call(rpcs.authEnable, {});
+    const { code, stdout, stderr } = await migrate(from, to, '--from-user root:pw');
+    expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining('cannot enable authentication') });
+    expect(stdout).not.toContain('Migration complete');
+    expect(await readState(to)).toEqual({ '/a': '1 0' });
   });
 
   it('lists the differences between the stores', async () => {
