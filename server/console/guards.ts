@@ -4,6 +4,7 @@
  */
 import type { Context } from 'hono';
 import type { HttpEnvironment } from '../api/http/access-control.ts';
+import { isLoopbackPage } from '../api/http/browser-origin.ts';
 
 export type ConsoleMode = 'read-only' | 'on';
 
@@ -22,7 +23,7 @@ export function readConnection(c: Context): ConnectionEnvironment {
   return (c.env ?? {}) as ConnectionEnvironment;
 }
 
-/** Headers added by proxies. A proxy on the same host makes every client appear local. */
+/** Headers added by proxies. */
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
 
 const LOOPBACK = /^(?:::ffff:)?127\.\d{1,3}\.\d{1,3}\.\d{1,3}$|^::1$/;
@@ -39,9 +40,12 @@ export function findReadOnlyReason(c: Context, mode: ConsoleMode, authEnabled: b
   return authEnabled || isLocal(c) ? undefined : 'remote';
 }
 
+/** A proxy on the same host also connects from a loopback address, and may add no header that gives it away. */
 function isLocal(c: Context): boolean {
-  if (PROXY_HEADERS.some((name) => c.req.header(name) !== undefined)) return false;
+  if (PROXY_HEADERS.some((name) => c.req.header(name) !== undefined) || !isLoopbackPage(c)) return false;
   const { incoming, remote } = readConnection(c);
+  // Every browser sends this over HTTP/1.1. Proxies drop or replace it, so a remote client cannot forge it.
+  if (incoming !== undefined && c.req.header('connection')?.toLowerCase() !== 'keep-alive') return false;
   const address = remote ?? (incoming?.socket as { remoteAddress?: string } | undefined)?.remoteAddress;
   return address !== undefined && LOOPBACK.test(address);
 }

@@ -90,6 +90,17 @@ describe('the Host header', () => {
 });
 
 describe('with authentication disabled', () => {
+  it.each([
+    ["nginx's defaults", { connection: 'close' }],
+    ["nginx's settings for WebSockets", { connection: 'upgrade' }],
+    ['the original Host header', { host: '10.0.0.1' }],
+    ["the page's origin", { origin: 'https://console.example' }],
+    ["the page's address", { referer: 'http://10.0.0.1/roster/' }],
+  ])('recognizes a proxy without X-Forwarded-For by %s', async (_, headers) => {
+    expect((await browser.open(headers)).json).toMatchObject({ readOnly: 'remote' });
+    expect((await browser.post('/v3/kv/put', put, headers)).json).toMatchObject({ code: 'ReadOnly' });
+  });
+
   it('allows writes only from the local host, and treats proxied requests as remote', async () => {
     const headers = { 'x-forwarded-for': '10.0.0.9' };
     expect((await browser.open()).json).toMatchObject({ readOnly: null, auth: false });
