@@ -180,7 +180,7 @@ class Console {
       return c.json({ error: READ_ONLY_MESSAGES[reason], code: 'ReadOnly' }, 403);
     }
     const token = enabled ? session.login?.token : undefined;
-    if (lacksClientCertificate(connection) && (await this.#logins.resolveUser(token, true)) === undefined) {
+    if (lacksClientCertificate(connection) && (await this.#logins.resolveUser(token)) === undefined) {
       return renderError(c, rosterError(token === undefined ? 'UserEmpty' : 'InvalidAuthToken'));
     }
     if (path === '/cluster') return this.#serveCluster(c, token);
@@ -198,7 +198,7 @@ class Console {
     const status = await this.#api.call(rpcs.status.http[0]!, {}, token, readConnection(c));
     if (status instanceof RosterError) return renderError(c, status);
     const { auth } = context.machine;
-    const user = await this.#logins.resolveUser(token, true);
+    const user = await this.#logins.resolveUser(token);
     const isRoot = hasFullAccess(auth.enabled, auth.permit(user ?? ''));
     return c.json({ ...(await cluster.read()), enrollment: isRoot ? await cluster.readEnrollment() : null });
   }

@@ -21,6 +21,8 @@ export const formatBearer = (token: string): string => `Bearer ${token}`;
 
 const readBearerToken = (call: CallContext): string | undefined => parseBearer(call.metadata('authorization'));
 
+const markPassive = (call: CallContext): CallContext => Object.assign(call, { isPassive: true });
+
 export class Logins {
   readonly #context: RpcContext;
   readonly #streams = new Set<LoginStream>();
@@ -31,12 +33,9 @@ export class Logins {
     this.#context = context;
   }
 
-  /**
-   * Resolves to the token's user, if the token is still valid. With `passive`, the lookup does not count as a use of
-   * the token.
-   */
-  resolveUser(token: string | undefined, passive = false): Promise<string | undefined> {
-    return new Promise((resolve) => this.#identify(token, resolve, passive));
+  /** Resolves to the token's user, if the token is still valid. Does not count as a use of the token. */
+  resolveUser(token: string | undefined): Promise<string | undefined> {
+    return new Promise((resolve) => this.#identify(token, resolve, true));
   }
 
   /** Revokes a login and closes its streams. */
@@ -55,16 +54,19 @@ export class Logins {
     this.#identify(readBearerToken(call), () => {}, false);
   }
 
-  /** Wraps the RPC methods so that each stream closes when its caller's login ends. */
+  /**
+   * Wraps the RPC methods so that each stream closes when its caller's login ends. The calls do not keep the login
+   * alive, because an open page makes them without its user; only {@link renew} does.
+   */
   wrapMethods(methods: readonly Method[]): Method[] {
-    return methods.map((method) =>
+    return methods.map((method): Method =>
       method.kind === 'unary'
-        ? method
+        ? { ...method, handle: (call, request, done) => method.handle(markPassive(call), request, done) }
         : {
             ...method,
             open: (call, responder) => {
               const stream = new LoginStream(responder, readBearerToken(call), this);
-              return stream.begin(method.open(call, stream));
+              return stream.begin(method.open(markPassive(call), stream));
             },
           },
     );

@@ -1,5 +1,5 @@
 import { text } from 'node:stream/consumers';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import type { StreamMethod } from '../../lib/grpc/call/service.ts';
 import { SimpleTokens } from '../../server/api/security/simple-tokens.ts';
@@ -97,6 +97,31 @@ it.each(Object.keys(SESSION_END_TRIGGERS))("closes all of a session's streams wh
   ];
   await SESSION_END_TRIGGERS[reason]!(browser, name);
   for (const body of await Promise.all(streams)) expect(body).toContain('etcdserver: invalid auth token');
+});
+
+it('expires a session whose page keeps polling, but not one whose user is active', async () => {
+  const brief = await TestMember.start('--auth-token-ttl', '5');
+  onTestFinished(() => brief.stop());
+  await brief.ok(`${AUTH}UserAdd`, { name: 'root', password: 'pass' });
+  await brief.ok(`${AUTH}UserGrantRole`, { user: 'root', role: 'root' });
+  await brief.ok(`${AUTH}AuthEnable`);
+  const [active, idle] = [new Browser(brief.url), new Browser(brief.url)];
+  for (const browser of [active, idle]) {
+    await browser.open();
+    await browser.login('root', 'pass');
+  }
+  const socket = new WebSocket(`${brief.url}/console/api/live`, { headers: active.headers });
+  onTestFinished(() => socket.terminate());
+  await new Promise((resolve) => socket.once('open', resolve));
+  socket.send(JSON.stringify({ token: active.token }));
+  const poll = async () => {
+    socket.send(JSON.stringify({ present: true }));
+    for (const path of ['cluster', 'credentials', 'kv/k']) await idle.send(`/console/api/${path}`);
+    await idle.post('/v3/lease/leases', {});
+    return (await idle.open()).json;
+  };
+  await expect.poll(poll, { timeout: 40_000, interval: 200 }).toMatchObject({ user: null, expired: true });
+  expect((await active.open()).json).toMatchObject({ user: 'root' });
 });
 
 it('does not send changes written after logout', async () => {

@@ -20,6 +20,11 @@ import type { RpcContext } from './context.ts';
 
 /** Adds the store's own part to the gRPC library's permission checks. */
 declare module '../../../lib/grpc/call/service.ts' {
+  interface CallContext {
+    /** Whether the call does not count as a use of the caller's token. */
+    isPassive?: boolean;
+  }
+
   interface Admission {
     /** The user on whose behalf the caller writes, and the name of its API token, once a proposal has verified them. */
     readonly author: { readonly user: string; readonly token: string | undefined } | undefined;
@@ -258,7 +263,7 @@ export class CallAdmission implements Admission {
         this.onCredential?.(caller.credential);
       }
       done(caller);
-    });
+    }, this.#call.isPassive);
   }
 }
 
