@@ -40,7 +40,6 @@ const BATCH_INTERVAL_MS = 5000;
 /** etcd's default. */
 export const DEFAULT_PEER_URL = 'http://localhost:2380';
 
-
 export const serveFlags = {
   name: text('default', 'human-readable name for this member'),
   'data-dir': literal('', 'path to the data directory (default: NAME.etcd)'),

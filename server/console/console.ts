@@ -15,12 +15,7 @@ import { isKnownHost, parseRequestHost } from '../api/http/browser-origin.ts';
 import { BodyTooLarge, readBody } from '../api/http/request-body.ts';
 import { ROSTER_VERSION } from '../config/version.ts';
 import { Assets } from './assets.ts';
-import {
-  type ConsoleMode,
-  findReadOnlyReason,
-  isCrossOrigin,
-  readConnection,
-} from './guards.ts';
+import { type ConsoleMode, findReadOnlyReason, isCrossOrigin, readConnection } from './guards.ts';
 import { Logins } from './logins.ts';
 import { renderError } from './render-error.ts';
 import {

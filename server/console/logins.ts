@@ -59,16 +59,17 @@ export class Logins {
    * alive, because an open page makes them without its user; only {@link renew} does.
    */
   wrapMethods(methods: readonly Method[]): Method[] {
-    return methods.map((method): Method =>
-      method.kind === 'unary'
-        ? { ...method, handle: (call, request, done) => method.handle(markPassive(call), request, done) }
-        : {
-            ...method,
-            open: (call, responder) => {
-              const stream = new LoginStream(responder, readBearerToken(call), this);
-              return stream.begin(method.open(markPassive(call), stream));
+    return methods.map(
+      (method): Method =>
+        method.kind === 'unary'
+          ? { ...method, handle: (call, request, done) => method.handle(markPassive(call), request, done) }
+          : {
+              ...method,
+              open: (call, responder) => {
+                const stream = new LoginStream(responder, readBearerToken(call), this);
+                return stream.begin(method.open(markPassive(call), stream));
+              },
             },
-          },
     );
   }
 

@@ -39,7 +39,10 @@ export class Browser {
 
   /** Sends a request and stores the response cookie, as a browser does. */
   async send(path: string, request: SendOptions = {}): Promise<HttpResult> {
-    const response = await send(this.#url, path, { ...request, headers: { connection: 'keep-alive', ...this.headers, ...request.headers } });
+    const response = await send(this.#url, path, {
+      ...request,
+      headers: { connection: 'keep-alive', ...this.headers, ...request.headers },
+    });
     const [setCookie] = response.headers['set-cookie'] ?? [];
     if (setCookie !== undefined) this.#cookie = setCookie.split(';', 1)[0];
     return response;

@@ -57,7 +57,15 @@ describe('roster init', () => {
 
   it('prints the commands to run on the other hosts', () => {
     const { flags } = buildPaths('others');
-    const { stdout } = init('--name', 'b', '--members', 'a=10.0.0.1,b=10.0.0.2,c=10.0.0.3', '--listen-address', '10.0.0.2', ...flags);
+    const { stdout } = init(
+      '--name',
+      'b',
+      '--members',
+      'a=10.0.0.1,b=10.0.0.2,c=10.0.0.3',
+      '--listen-address',
+      '10.0.0.2',
+      ...flags,
+    );
     expect(stdout).toContain(`On the other hosts, run:
   roster init --name a --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
   roster init --name c --members a=10.0.0.1,b=10.0.0.2,c=10.0.0.3

@@ -116,9 +116,7 @@ async function add(context: Context, args: readonly string[], force: boolean): P
   context.print(`ETCD_NAME=${goQuote(name)}`);
   context.print(`ETCD_INITIAL_CLUSTER=${goQuote(formatInitialCluster(members, id, name))}`);
   context.print('ETCD_INITIAL_CLUSTER_STATE="existing"');
-  context.warn(
-    `hint: start ${name} with these environment variables and --listen-peer-urls=${url}`,
-  );
+  context.warn(`hint: start ${name} with these environment variables and --listen-peer-urls=${url}`);
 }
 
 async function remove(context: Context, args: readonly string[]): Promise<void> {

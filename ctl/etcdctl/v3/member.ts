@@ -150,9 +150,7 @@ async function update(context: Context, args: readonly string[], { peerUrls, for
     ),
   );
   if (context.globals.format !== 'simple') return;
-  context.warn(
-    `hint: ${name} must listen on the new address; restart it with --listen-peer-urls=${urls.join(',')}`,
-  );
+  context.warn(`hint: ${name} must listen on the new address; restart it with --listen-peer-urls=${urls.join(',')}`);
 }
 
 async function promote(context: Context, args: readonly string[]): Promise<void> {

@@ -105,7 +105,10 @@ function isListed(cors: readonly string[], origin: string): boolean {
 function rejectPage(c: Context, site: string, onRejected: AccessControl['onCrossSiteRequest']): Response {
   onRejected?.(site);
   const allowed = parseOrigin(site) ?? 'https://HOST';
-  return c.text(`Cross-origin request from ${site} rejected. To allow it, start the member with --cors ${allowed}\n`, 403);
+  return c.text(
+    `Cross-origin request from ${site} rejected. To allow it, start the member with --cors ${allowed}\n`,
+    403,
+  );
 }
 
 /**

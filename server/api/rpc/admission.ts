@@ -257,13 +257,17 @@ export class CallAdmission implements Admission {
       done(user === undefined || user === '' ? undefined : { user, revision: undefined });
       return;
     }
-    this.#context.security.identify(token, (caller) => {
-      if (!(caller instanceof RosterError) && caller.credential !== undefined) {
-        this.credential ??= this.#describe(caller.credential);
-        this.onCredential?.(caller.credential);
-      }
-      done(caller);
-    }, this.#call.isPassive);
+    this.#context.security.identify(
+      token,
+      (caller) => {
+        if (!(caller instanceof RosterError) && caller.credential !== undefined) {
+          this.credential ??= this.#describe(caller.credential);
+          this.onCredential?.(caller.credential);
+        }
+        done(caller);
+      },
+      this.#call.isPassive,
+    );
   }
 }
 

@@ -69,8 +69,10 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
   const access: AccessControl = {
     cors: flags.cors,
     hostWhitelist: flags['host-whitelist'],
-    onHostRejected: (host) => log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
-    onCrossSiteRequest: (origin) => log.warn({ origin }, 'rejected a cross-origin request; allow the origin with --cors'),
+    onHostRejected: (host) =>
+      log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
+    onCrossSiteRequest: (origin) =>
+      log.warn({ origin }, 'rejected a cross-origin request; allow the origin with --cors'),
   };
   const monitoring = { context, methods, access, metrics, health, isServingClients: () => listeners.isOpen, onBug };
   const client = createClientApp({

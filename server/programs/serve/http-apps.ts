@@ -4,7 +4,12 @@ import { getPath } from 'hono/utils/url';
 import type { Method } from '../../../lib/grpc/call/service.ts';
 import { mountGateway } from '../../api/gateway/gateway.ts';
 import { normalizeGatewayPath } from '../../api/gateway/legacy-prefix.ts';
-import { type AccessControl, accessControl, rejectCommonNames, rejectRebinding } from '../../api/http/access-control.ts';
+import {
+  type AccessControl,
+  accessControl,
+  rejectCommonNames,
+  rejectRebinding,
+} from '../../api/http/access-control.ts';
 import { createApp, type Feature } from '../../api/http/app.ts';
 import { listKnownHosts } from '../../api/http/browser-origin.ts';
 import { createKvApp } from '../../api/kv/app.ts';
@@ -86,7 +91,10 @@ export function createClientApp(options: ClientAppOptions): Hono {
   });
 }
 
-function createConsoleFeature({ console, access, ...options }: ClientAppOptions, allowedHosts: ReadonlySet<string>): Feature {
+function createConsoleFeature(
+  { console, access, ...options }: ClientAppOptions,
+  allowedHosts: ReadonlySet<string>,
+): Feature {
   const { mode, cluster } = console;
   if (mode === 'off') return () => {};
   return (app) =>
@@ -103,7 +111,10 @@ function createConsoleFeature({ console, access, ...options }: ClientAppOptions,
 export function createMonitoringApp(options: MonitoringOptions): Hono {
   // As in etcd, --host-whitelist does not apply to these URLs.
   const access: Feature = (app) => app.use(accessControl({ ...options.access, hostWhitelist: ['*'] }));
-  return createApp({ features: [access, createGateFeature(options), createMonitoringFeature(options)], onBug: options.onBug });
+  return createApp({
+    features: [access, createGateFeature(options), createMonitoringFeature(options)],
+    onBug: options.onBug,
+  });
 }
 
 function createGateFeature({ context, methods }: MonitoringOptions): Feature {

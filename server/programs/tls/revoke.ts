@@ -131,7 +131,11 @@ async function checkCluster(client: Client, pki: Pki, revocations: readonly Revo
 }
 
 /** A certificate's files may have been deleted, so the cluster's users and earlier revocations count too. */
-async function rejectUnknownNames(client: Client, revocations: readonly Revocation[], { dir }: RevokeFlags): Promise<void> {
+async function rejectUnknownNames(
+  client: Client,
+  revocations: readonly Revocation[],
+  { dir }: RevokeFlags,
+): Promise<void> {
   const missing = revocations.filter(({ currentValidFrom }) => currentValidFrom === undefined);
   if (missing.length === 0) return;
   const { users } = await client.call(rpcs.userList, {});

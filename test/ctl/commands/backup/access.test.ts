@@ -28,7 +28,13 @@ function connect(endpoint: string) {
   const client = new Client({ endpoints: [endpoint], user: 'root', password: 'pw', timeoutMs: 30_000 });
   onTestFinished(() => client.close());
   const ctl = async (line: string) => {
-    const { code, stdout, stderr } = await rosterctl(['--endpoints', endpoint, '--user', 'root:pw', ...line.split(' ')]);
+    const { code, stdout, stderr } = await rosterctl([
+      '--endpoints',
+      endpoint,
+      '--user',
+      'root:pw',
+      ...line.split(' '),
+    ]);
     expect(code, stderr).toBe(0);
     return stdout;
   };
@@ -80,7 +86,14 @@ async function startArchiver(store: Store, user = 'root:pw'): Promise<() => Prom
 
 async function restore(source: string, ...flags: string[]) {
   const member = new TestMember(await makeTempDir(), []);
-  const result = await rosterctl(['snapshot', 'restore', source, '--data-dir', join(member.directory, 'data'), ...flags]);
+  const result = await rosterctl([
+    'snapshot',
+    'restore',
+    source,
+    '--data-dir',
+    join(member.directory, 'data'),
+    ...flags,
+  ]);
   expect(result).toMatchObject({ code: 0, stderr: '' });
   await member.start();
   onTestFinished(() => member.stop());
@@ -189,37 +202,41 @@ it('rejects an archive with a newer format', async () => {
   expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('has format 2') });
 });
 
-it.skipIf(!hasCommit(RELEASED_COMMITS['0.5.0']))("restores and continues 0.5.0's archive, with its grants", async () => {
-  const old = buildVersion(RELEASED_COMMITS['0.5.0']);
-  onTestFinished(old.remove);
-  const store = await startStore();
-  const runOld = (user: string, args: string[]) => {
-    const main = join(old.folder, 'dist/ctl/main.js');
-    const child = spawn(process.execPath, [main, '--endpoints', store.endpoint, '--user', user, ...args], {
-      stdio: 'ignore',
-    });
-    onTestFinished(() => void child.kill('SIGKILL'));
-    return child;
-  };
-  expect(await once(runOld('root:pw', ['user', 'add', 'saver:pw', '--preset', 'backup']), 'exit')).toEqual([0, null]);
-  const archiver = runOld('saver:pw', ['backup', store.directory, ...ARCHIVE_FLAGS]);
-  await expect.poll(() => listBackupFiles(store.directory, 'snapshot'), { timeout: 60_000 }).toHaveLength(1);
-  const { revision } = (await store.client.put('/k', '2')).header!;
-  const readLast = async () => {
-    let last = 0;
-    for await (const changes of readArchivedChanges(store.directory, revision - 1, Date.now())) last = changes.revision;
-    return last;
-  };
-  await expect.poll(readLast).toBe(revision);
-  archiver.kill('SIGKILL');
-  await once(archiver, 'exit');
+it.skipIf(!hasCommit(RELEASED_COMMITS['0.5.0']))(
+  "restores and continues 0.5.0's archive, with its grants",
+  async () => {
+    const old = buildVersion(RELEASED_COMMITS['0.5.0']);
+    onTestFinished(old.remove);
+    const store = await startStore();
+    const runOld = (user: string, args: string[]) => {
+      const main = join(old.folder, 'dist/ctl/main.js');
+      const child = spawn(process.execPath, [main, '--endpoints', store.endpoint, '--user', user, ...args], {
+        stdio: 'ignore',
+      });
+      onTestFinished(() => void child.kill('SIGKILL'));
+      return child;
+    };
+    expect(await once(runOld('root:pw', ['user', 'add', 'saver:pw', '--preset', 'backup']), 'exit')).toEqual([0, null]);
+    const archiver = runOld('saver:pw', ['backup', store.directory, ...ARCHIVE_FLAGS]);
+    await expect.poll(() => listBackupFiles(store.directory, 'snapshot'), { timeout: 60_000 }).toHaveLength(1);
+    const { revision } = (await store.client.put('/k', '2')).header!;
+    const readLast = async () => {
+      let last = 0;
+      for await (const changes of readArchivedChanges(store.directory, revision - 1, Date.now()))
+        last = changes.revision;
+      return last;
+    };
+    await expect.poll(readLast).toBe(revision);
+    archiver.kill('SIGKILL');
+    await once(archiver, 'exit');
 
-  const restored = await restore(store.directory);
-  expect(restored).toMatchObject({ tokens: ['ci'], stdout: expect.stringContaining(UNKNOWN_REVOCATIONS) });
-  expect(await restored.ctl('get /k --print-value-only')).toBe('2\n');
+    const restored = await restore(store.directory);
+    expect(restored).toMatchObject({ tokens: ['ci'], stdout: expect.stringContaining(UNKNOWN_REVOCATIONS) });
+    expect(await restored.ctl('get /k --print-value-only')).toBe('2\n');
 
-  await startArchiver(store, 'saver:pw');
-  await store.calls.revokeToken('ci');
-  await waitForArchive(store);
-  expect((await restore(store.directory)).tokens).toEqual([]);
-});
+    await startArchiver(store, 'saver:pw');
+    await store.calls.revokeToken('ci');
+    await waitForArchive(store);
+    expect((await restore(store.directory)).tokens).toEqual([]);
+  },
+);
