@@ -73,7 +73,8 @@ function isServed(socket: TLSSocket): Promise<boolean> {
 }
 
 it('rejects all earlier certificates of a name, on every listener and after a restart, but no later one', async () => {
-  const { tls, path, ports, dial, revoke, copy, restart } = await startSecureMember();
+  const { tls, path, ports, dial, ctl, revoke, copy, restart } = await startSecureMember();
+  await ctl('root', 'user add app --no-password');
   await tls('client app other');
   copy('app', 'overwritten');
   await tls('client app');
