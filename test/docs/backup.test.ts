@@ -11,6 +11,9 @@ it('the commands on the backup page work as written', async () => {
   const waitPastSnapshotTime = formatWaitLoop(
     '[[ snapshot-$(date -u +%Y%m%dT%H%M%SZ) > $(cd /backups; ls snapshot-*) ]]',
   );
+  const waitForAccessArchive = formatWaitLoop(
+    '[[ ! $(cd /backups; ls access-* | tail -n 1 | cut -d - -f 2) < $(cd /backups; ls snapshot-* | cut -d - -f 2) ]]',
+  );
   try {
     await followPage('docs/backup.md', {
       endpoint: store.endpoint,
@@ -18,7 +21,6 @@ it('the commands on the backup page work as written', async () => {
         '/backups': 'scheduled',
         '/var/lib/roster': 'member',
         ':2380': `:${await freePort()}`,
-        '20260131T120000Z-1234': '*',
         '2026-01-31T12:34:56Z': '$(cat moment)',
       },
       steps: {
@@ -27,15 +29,16 @@ it('the commands on the backup page work as written', async () => {
         },
         'rosterctl backup /backups --every': {
           background: { 'rosterctl backup': 'ls /backups/snapshot-*.db' },
-          after: `${waitPastSnapshotTime}; ${putAndAwaitArchive('green')}; date -u +%FT%T.%3NZ > moment; ${putAndAwaitArchive('blue')}; finish`,
+          after: `${waitPastSnapshotTime}; ${waitForAccessArchive}; ${putAndAwaitArchive('green')}; date -u +%FT%T.%3NZ > moment; ${putAndAwaitArchive('blue')}; finish`,
           expectedOutput: /^saved snapshot-.*: revision 0,/,
         },
-        'rosterctl snapshot restore /backups/snapshot-': {
+        'rosterctl snapshot restore /backups --data-dir': {
           after: 'rm -r /var/lib/roster',
-          expectedOutput: /^restored \S+ .* into member: member \w+ of cluster \w+, revision 1\n$/,
+          expectedOutput:
+            /^replayed 2 archived revisions, .*\nrestored \S+ .* into member: .*, revision 3\nRevocations of /,
         },
         'rosterctl snapshot restore /backups --until': {
-          expectedOutput: /^replayed 1 archived revision, .*, revision 2\n$/s,
+          expectedOutput: /^replayed 1 archived revision, .*, revision 2\nRevocations of /s,
         },
       },
     });

@@ -1,5 +1,7 @@
+import { Registry } from 'prom-client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
+import { createProxyApps } from '../../../../server/programs/grpc-proxy/http.ts';
 import { freePort } from '../../../support/ports.ts';
 import { send } from '../kv/http-requests.ts';
 import { TestMember } from '../security/member.ts';
@@ -97,6 +99,17 @@ it('rejects cross-origin requests with authentication too, but accepts any hostn
   const authorization = await member.login('root', 'p');
   expect(await put({ ...crossOrigin, authorization })).toBe(403);
   expect(await put({ host: 'alias.example', origin: 'http://alias.example', authorization })).toBe(200);
+});
+
+it("rejects cross-origin requests to the gRPC proxy's endpoints", async () => {
+  const { client } = createProxyApps(
+    new Registry(),
+    async () => '',
+    () => {},
+  );
+  const read = async (headers: Record<string, string>) =>
+    (await client.fetch(new Request('http://proxy.example/health', { headers }), {})).status;
+  expect([await read({}), await read(crossOrigin)]).toEqual([200, 403]);
 });
 
 it('accepts a 40 KB token', async () => {
