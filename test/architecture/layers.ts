@@ -379,6 +379,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/programs/tcp-gateway',
     'lib/flags',
     'lib/grpc/call',
+    'server/api/http/browser-origin.ts',
     'server/api/listeners',
     'server/api/monitoring',
     'server/api/rpc',
