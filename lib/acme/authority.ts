@@ -6,7 +6,7 @@ export interface Order {
   readonly authorizationUrls: readonly string[];
   readonly finalizeUrl: string;
   readonly certificateUrl?: string | undefined;
-  /** Why the order is invalid, from the order or else from its failed challenge. */
+  /** Why the order or its challenge has failed. Some CAs keep such an order pending (RFC 8555, section 8.2). */
   readonly error?: string | undefined;
   readonly retryAfterMs?: number | undefined;
 }
@@ -53,7 +53,10 @@ export interface Authority {
   /** `replaces` is a {@link RenewalWindow.certificateId}. */
   createOrder(host: string, replaces?: string): Promise<Order>;
   readOrder(url: string): Promise<Order>;
-  /** Asks the CA to validate the HTTP-01 challenge of each pending authorization, unless it is already doing so. */
+  /**
+   * Asks the CA to validate the HTTP-01 challenge of each pending authorization. Call this once per order: Let's Encrypt
+   * shows a challenge as pending while it validates it, and counts each repeat that fails against its limits.
+   */
   requestValidation(order: Order): Promise<{ readonly retryAfterMs?: number | undefined }>;
   /** `key` is the certificate's private key, in PEM format. */
   finalizeOrder(order: Order, host: string, key: string): Promise<Order>;

@@ -6,7 +6,14 @@ import { type AcmeSession, openSession } from './account.ts';
 import { AcmeError, type Authority, CALL_TIMEOUT_MS, type Order, type RenewalWindow } from './authority.ts';
 import { AcmeChannel, type AcmeReply, type Post } from './channel.ts';
 import { cleanText, isProblem } from './problems.ts';
-import { parseAuthorization, parseChain, parseLocation, parseOrder, parseRenewalWindow } from './responses.ts';
+import {
+  type Authorization,
+  parseAuthorization,
+  parseChain,
+  parseLocation,
+  parseOrder,
+  parseRenewalWindow,
+} from './responses.ts';
 import { createSigner, type Signer } from './signer.ts';
 import { type AcmeTransport, createHttpsTransport } from './transport.ts';
 
@@ -70,7 +77,10 @@ export class AcmeClient implements Authority {
   }
 
   readOrder(url: string): Promise<Order> {
-    return this.#call(async (call) => this.#toOrder(call, await this.#post(call, { url }), url));
+    return this.#call(async (call) => {
+      const order = await this.#toOrder(call, await this.#post(call, { url }), url);
+      return order.status === 'pending' ? { ...order, error: await this.#findFailure(call, order) } : order;
+    });
   }
 
   requestValidation(order: Order): Promise<{ readonly retryAfterMs?: number | undefined }> {
@@ -125,8 +135,10 @@ export class AcmeClient implements Authority {
     try {
       return (await this.#post(call, { url: httpChallenge.url, payload: {} })).retryAfterMs ?? reply.retryAfterMs;
     } catch (error) {
-      // Let's Encrypt shows a challenge as pending while it is validating it, and rejects a second request.
+      // An earlier issuer may have asked already. The CA then rejects the request, while it validates or afterward.
       if (isProblem(error, 'conflict')) return reply.retryAfterMs;
+      if (isProblem(error, 'malformed') && (await this.#readAuthorization(call, authorizationUrl)).status !== 'pending')
+        return undefined;
       throw error;
     }
   }
@@ -134,20 +146,24 @@ export class AcmeClient implements Authority {
   async #toOrder(call: Call, { body, retryAfterMs }: AcmeReply, url: string): Promise<Order> {
     const order = { ...parseOrder(body, url), retryAfterMs };
     if (order.status !== 'invalid' || order.error !== undefined) return order;
-    return { ...order, error: (await this.#findFailure(call, order)) ?? 'the CA gave no reason' };
+    // The order is invalid either way, and an error would hide that.
+    const reason = await this.#findFailure(call, order).catch((error: unknown) =>
+      cleanText(`cannot read the authorization: ${toErrorMessage(error)}`),
+    );
+    return { ...order, error: reason ?? 'the CA gave no reason' };
   }
 
   async #findFailure(call: Call, order: Order): Promise<string | undefined> {
     for (const url of order.authorizationUrls) {
-      try {
-        const { status, error } = parseAuthorization((await this.#post(call, { url })).body);
-        if (status !== 'pending' && status !== 'valid') return error ?? `the authorization is ${status}`;
-      } catch (error) {
-        // The order is invalid either way, and an error would hide that.
-        return cleanText(`cannot read the authorization: ${toErrorMessage(error)}`);
-      }
+      const { status, error } = await this.#readAuthorization(call, url);
+      if (status === 'valid') continue;
+      if (error !== undefined || status !== 'pending') return error ?? `the authorization is ${status}`;
     }
     return undefined;
+  }
+
+  async #readAuthorization(call: Call, url: string): Promise<Authorization> {
+    return parseAuthorization((await this.#post(call, { url })).body);
   }
 
   #post({ session, signal }: Call, post: Post): Promise<AcmeReply> {

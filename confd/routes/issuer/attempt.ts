@@ -10,6 +10,7 @@ export class Attempt {
   #failure: { readonly count: number; readonly reason: string } | undefined;
   /** Counts only the pauses between calls, so that an outage or a change of issuer makes no order time out. */
   #waitedMs = 0;
+  #hasRequestedValidation = false;
 
   constructor(orderId: string, progress?: OrderProgress) {
     this.orderId = orderId;
@@ -22,6 +23,10 @@ export class Attempt {
 
   get notBeforeMs(): number {
     return this.#notBeforeMs;
+  }
+
+  get hasRequestedValidation(): boolean {
+    return this.#hasRequestedValidation;
   }
 
   /** Why the current step is being retried. */
@@ -42,9 +47,10 @@ export class Attempt {
       this.#pause(nowMs, timing.afterFailedCall(this.#failure.count), retryAfterMs);
       return;
     }
-    // A successful poll says nothing about the step that has failed.
-    if (kind !== 'poll') this.#failure = undefined;
-    if (!isLeftToAuthority(kind, progress)) return;
+    // A successful poll says nothing about the step that has failed, unless polling is all that is left to do.
+    if (kind !== 'poll' || this.#isLeftToAuthority(kind, progress)) this.#failure = undefined;
+    if (kind === 'validate') this.#hasRequestedValidation = true;
+    if (!this.#isLeftToAuthority(kind, progress)) return;
     if (hasTimedOut) this.#progress = { kind: 'failed', reason: 'the CA has not completed the order in time' };
     this.#pause(nowMs, timing.betweenPolls(this.#waitedMs), retryAfterMs);
   }
@@ -53,10 +59,11 @@ export class Attempt {
     this.#waitedMs += delayMs;
     this.#notBeforeMs = nowMs + Math.max(delayMs, Math.min(retryAfterMs, DAY_MS));
   }
-}
 
-function isLeftToAuthority(kind: OrderCall['kind'], progress: OrderProgress | undefined): boolean {
-  if (progress?.kind !== 'polled') return kind === 'validate';
-  const { status } = progress.order;
-  return kind === 'finalize' ? status !== 'valid' && status !== 'invalid' : status === 'processing';
+  #isLeftToAuthority(kind: OrderCall['kind'], progress: OrderProgress | undefined): boolean {
+    if (progress?.kind !== 'polled') return kind === 'validate';
+    const { status, error } = progress.order;
+    if (kind === 'finalize') return status !== 'valid' && status !== 'invalid';
+    return status === 'processing' || (status === 'pending' && this.#hasRequestedValidation && error === undefined);
+  }
 }

@@ -97,12 +97,12 @@ function isObsolete(round: Round, { state, order }: OpenHost): boolean {
 }
 
 function followStatus(round: Round, entry: OpenHost, polled: Order): IssuerStep | undefined {
-  const { state, order } = entry;
+  const { state, order, attempt } = entry;
   const call = { host: state.host, orderId: order.id };
-  const { status, certificateUrl, error = 'the CA has rejected the order' } = polled;
-  if (status === 'invalid') return fail(round, entry, error);
+  const { status, certificateUrl, error } = polled;
+  if (status === 'pending' && !attempt.hasRequestedValidation) return { kind: 'validate', ...call, order: polled };
+  if (status === 'invalid' || error !== undefined) return fail(round, entry, error ?? 'the CA has rejected the order');
   if (certificateUrl !== undefined) return { kind: 'download', ...call, url: certificateUrl, key: order.key };
-  if (status === 'pending') return { kind: 'validate', ...call, order: polled };
   if (status !== 'ready') return { kind: 'poll', ...call, url: polled.url };
   const isCounted = order.isCounted && round.nowMs < order.startedMs + COUNT_VALID_MS;
   return isCounted ? { kind: 'finalize', ...call, order: polled, key: order.key } : count(round, entry);

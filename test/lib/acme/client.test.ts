@@ -165,6 +165,14 @@ describe('orders', () => {
     await expect(client.requestValidation(order)).rejects.toThrow('no HTTP-01 challenge');
   });
 
+  test('tolerate a validation that has just ended', async () => {
+    const { client } = script({
+      '/authz': inTurn(authorization('pending', { status: 'pending' }), authorization('invalid', {})),
+      '/challenge': problem(400, 'malformed'),
+    });
+    await expect(client.requestValidation(await client.createOrder(HOST))).resolves.toEqual({});
+  });
+
   test.for<[unknown, HttpResponse, string]>([
     [{ detail: 'a\u001b\n\u202eb', subproblems: [{ detail: 'CAA' }] }, reply(''), 'a b; CAA'],
     [{ detail: 'x'.repeat(TEXT_LENGTH_MAX + 1) }, reply(''), `${'x'.repeat(TEXT_LENGTH_MAX - 3)}...`],
