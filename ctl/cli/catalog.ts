@@ -163,7 +163,7 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
   {
     commands: {
       certificate:
-        'Lists the HTTPS certificates of load balancers with their expiry and status; imports and deletes certificates',
+        'Lists the HTTPS certificates of load balancers with their expiry and status; imports, revokes and deletes them',
     },
     load: async () => (await import('../commands/certificates/command.ts')).addCertificateCommand,
   },

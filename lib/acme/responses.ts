@@ -17,6 +17,7 @@ export interface AcmeDirectory {
   readonly newAccount: string;
   readonly newOrder: string;
   readonly renewalInfo: string | undefined;
+  readonly revokeCert: string | undefined;
   readonly requiresExternalAccount: boolean;
 }
 
@@ -35,12 +36,13 @@ export function isHttpsUrl(value: unknown): value is string {
 }
 
 export function parseDirectory(body: string): AcmeDirectory {
-  const { newNonce, newAccount, newOrder, renewalInfo, meta } = parseObject(body);
+  const { newNonce, newAccount, newOrder, renewalInfo, revokeCert, meta } = parseObject(body);
   return {
     newNonce: requireUrl(newNonce, 'directory', 'newNonce'),
     newAccount: requireUrl(newAccount, 'directory', 'newAccount'),
     newOrder: requireUrl(newOrder, 'directory', 'newOrder'),
     renewalInfo: isHttpsUrl(renewalInfo) ? renewalInfo : undefined,
+    revokeCert: isHttpsUrl(revokeCert) ? revokeCert : undefined,
     requiresExternalAccount: toObject(meta).externalAccountRequired === true,
   };
 }

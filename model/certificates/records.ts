@@ -19,6 +19,8 @@ export interface StoredCertificate extends CertificateSummary {
   readonly pem: string;
   /** The directory URL of the CA from which Roster ordered it. */
   readonly directory?: string;
+  /** It stays in use until the issuer has replaced it. */
+  readonly isRevoked?: true;
 }
 
 /** One key serves for all CAs. Its rank is the negated creation time, so an established account wins. */
@@ -67,6 +69,8 @@ export interface CertificateGroupMember {
   /** Omitted, like `domains`, without `--acme-email`. */
   readonly directory?: string;
   readonly domains?: readonly string[];
+  /** The text of `--acme-ca-file`, with which `rosterctl` verifies `directory`. Only in a vote. */
+  readonly ca?: string | undefined;
   /** A digest of the account and of the hosts whose challenges the renderer's proxy is meant to answer. */
   readonly digest: string;
   /** The hosts for which the proxy has not been seen to answer. Omitted if there are too many to list. */

@@ -28,7 +28,7 @@ function sortDistinct<T extends Version>(versions: readonly T[]): T[] {
   return [...distinct.values()].sort((a, b) => b.rank - a.rank || compareCodeUnits(a.id, b.id));
 }
 
-const listLive = <Value>({ current, rivals }: Register<Value>): (Version & Value)[] =>
+export const listLive = <Value>({ current, rivals }: Register<Value>): (Version & Value)[] =>
   current === undefined ? [] : [current, ...rivals];
 
 /** Without `next`, deletes the value. */

@@ -432,6 +432,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'server/storage',
     'server/config',
     'client',
+    'lib/acme',
     'lib/certificates',
     'lib/flags',
     'lib/formats',

@@ -41,6 +41,8 @@ export interface Pebble {
   readonly log: readonly string[];
   countOrders(): number;
   countCertificates(): number;
+  /** `Valid` or `Revoked`. */
+  readStatus(serialNumber: string): Promise<string>;
   pause(): void;
   resume(): void;
   /** Keeps the ports. Pebble forgets all accounts, orders and certificates. */
@@ -116,6 +118,8 @@ export async function startPebble(program: string, options: PebbleOptions): Prom
     log,
     countOrders: () => countLines('Added order '),
     countCertificates: () => countLines('Issued certificate serial '),
+    readStatus: async (serial) =>
+      JSON.parse(await download(`https://127.0.0.1:${ports.management}/cert-status-by-serial/${serial}`, ca)).Status,
     pause: () => void child.kill('SIGSTOP'),
     resume: () => void child.kill('SIGCONT'),
     restart: () => kill().then(launch),

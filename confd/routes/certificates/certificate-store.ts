@@ -28,6 +28,7 @@ export interface SourcedCertificate extends Certificate {
   readonly path?: RecordPath;
   /** The CA from which Roster ordered it. */
   readonly directory?: string;
+  readonly isRevoked?: true;
 }
 
 interface CertificatePaths {

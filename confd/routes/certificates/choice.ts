@@ -5,17 +5,17 @@ import { findOverdueTime, isValidAt } from '../../../model/certificates/validity
 import { parseHost, toWildcard } from '../../../model/routes/route.ts';
 
 /**
- * Maps each DNS name to the key of its certificate: a valid one before one that has expired or is not valid yet, then one
- * that is not overdue for renewal, then an exact name before a wildcard, then the latest expiry. A host whose wildcard wins
- * is omitted.
+ * Maps each DNS name to the key of its certificate: a valid one before one that is revoked, has expired or is not valid yet,
+ * then one that is not overdue for renewal, then an exact name before a wildcard, then the latest expiry. A host whose
+ * wildcard wins is omitted.
  */
 export function chooseCertificates(
-  certificates: ReadonlyMap<string, CertificateSummary>,
+  certificates: ReadonlyMap<string, CertificateSummary & { readonly isRevoked?: true }>,
   nowMs: number,
 ): Map<string, string> {
   const grade = (key: string | undefined): number => {
     const certificate = certificates.get(key ?? '');
-    if (certificate === undefined || !isValidAt(certificate, nowMs)) return 0;
+    if (certificate === undefined || certificate.isRevoked || !isValidAt(certificate, nowMs)) return 0;
     return nowMs < findOverdueTime(certificate) ? 2 : 1;
   };
   const ascending = [...certificates].sort(

@@ -21,6 +21,7 @@ export interface HostFacts {
   readonly probe: ProbeState | undefined;
   readonly isMuted: boolean;
   readonly isStaging?: boolean;
+  readonly isRevoked?: boolean;
   /** For a host without a certificate: who is meant to provide one. */
   readonly provider: 'acme' | 'caddy' | undefined;
   /** Why the host has no certificate, or no new one. Undefined while that is only a matter of time. */
@@ -41,6 +42,8 @@ export function judgeHost(facts: HostFacts, nowMs: number): CertificateEntry | u
   const detail = obstacle === undefined ? remark : `not renewed yet: ${obstacle.reason}`;
   const entry = { name, source, expiresMs, ...(probe?.isServed && { isServed: true as const }), detail, retryAtMs };
   if (nowMs > expiresMs) return { ...entry, state: 'expired' };
+  if (facts.isRevoked)
+    return { ...entry, state: 'expired', detail: `it has been revoked${obstacle ? `; ${detail}` : ''}` };
   if (probe?.reason !== undefined) return { ...entry, state: 'unserved', detail: probe.reason };
   if (isExpiring(certificate, nowMs) && !isMuted) return { ...entry, state: 'expiring' };
   if (nowMs < validFromMs) return { ...entry, state: 'pending', detail: 'the certificate is not valid yet' };

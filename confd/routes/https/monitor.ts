@@ -124,13 +124,14 @@ export class CertificateMonitor {
     const isOrdered = isOrderable(host, settings.acme?.domains ?? candidate?.elected?.domains ?? []);
     const provider = isOrdered ? 'acme' : proxy?.managesCertificates ? 'caddy' : undefined;
     const probe = handshakes?.getState(host);
-    const needsCertificate = own === undefined || Date.now() >= findDueTime(own);
+    const needsCertificate = own === undefined || own.isRevoked || Date.now() >= findDueTime(own);
     const sharedObstacle = needsCertificate ? this.#findSharedObstacle(host, isOrdered, candidate) : undefined;
     const obstacle = sharedObstacle ?? candidate?.findObstacle(host);
     return {
       name: own === undefined || store.choices.has(host) ? host : toWildcard(host),
       certificate,
       isStaging: own?.directory === LETS_ENCRYPT_STAGING,
+      isRevoked: own?.isRevoked ?? false,
       probe,
       provider,
       isMuted: isInDomains(host, settings.mutedDomains),

@@ -7,7 +7,9 @@ import type { EtcdClient } from '../../../client/kv/api.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
 import { isTransient } from '../../../core/errors.ts';
 import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
+import { CERTIFICATE_PATTERN } from '../../../lib/tls/trust-anchors.ts';
 import { ACCOUNT_PATH, isPathOf, type RecordPath } from '../../../model/certificates/record-keys.ts';
 import type { Account, CertificateGroupMember } from '../../../model/certificates/records.ts';
 import { replaceValue } from '../../../model/certificates/register.ts';
@@ -28,6 +30,8 @@ const HANDOVER_MS = 60_000;
 const REVIEW_INTERVAL_MS = 1_000;
 /** Paces the writes of the member record while many hosts are being confirmed. */
 const REVIEW_DELAY_MS = 100;
+/** Keeps a vote far below the store's limit on a request. */
+const SHARED_CA_CHARS_MAX = 256 * 1_024;
 
 export interface CandidateDeps {
   readonly settings: AcmeSettings | undefined;
@@ -134,7 +138,8 @@ export class IssuerCandidate {
     this.#memberKey ??= MemberKey.forCandidacy(client, group.prefix);
     this.#memberKey.update(this.#own.member, group.cipher);
     this.#voteKey ??= MemberKey.forVote(client, group.prefix, node);
-    this.#voteKey.update({ node, digest: '', ...(settings && { directory: settings.directory }) }, group.cipher);
+    const vote = settings && { directory: settings.directory, ca: readSharedCa(settings) };
+    this.#voteKey.update({ node, digest: '', ...vote }, group.cipher);
 
     const before = JSON.stringify(this.#members);
     const incumbent = findIncumbent(group.replica.listCertificates().values(), Date.now());
@@ -221,4 +226,9 @@ export class IssuerCandidate {
     this.#memberKey = undefined;
     await Promise.all([this.#endTerm(), memberKey?.close()]);
   }
+}
+
+function readSharedCa({ caFile }: AcmeSettings): string | undefined {
+  const text = caFile === undefined ? undefined : readFileOrEmpty(caFile).match(CERTIFICATE_PATTERN)?.join('\n');
+  return text !== undefined && text.length <= SHARED_CA_CHARS_MAX ? text : undefined;
 }

@@ -25,6 +25,7 @@ export class Renewal {
   /** Also asks the CA for a suggestion when the last one is stale. */
   isDue(round: Round, host: string, current: (StoredCertificate & Version) | undefined, phase: number): boolean {
     if (current?.directory !== round.settings.directory || current.validToMs < round.nowMs) return true;
+    if (current.isRevoked) return true;
     const advice = this.#findAdvice(current.id);
     if (!round.waitsUntil(advice?.staleAtMs ?? 0))
       round.take({ kind: 'advise', host, versionId: current.id, pem: current.pem });

@@ -2,11 +2,14 @@
 import type { Command } from 'commander';
 import { DEFAULT_GROUP, GROUP_NAME, GROUP_NAME_SYNTAX } from '../../../model/certificates/record-keys.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { showAccount } from './account.ts';
+import type { AuthorityFlags } from './authorities.ts';
 import { type DeleteFlags, deleteRecords } from './delete.ts';
 import type { GroupFlags } from './group-records.ts';
 import { type ImportFlags, importCertificates } from './import.ts';
 import { listCertificates } from './list.ts';
 import { reencryptRecords } from './reencrypt.ts';
+import { revokeCertificate } from './revoke.ts';
 
 const IMPORT_HELP = `
 PATH is a PEM file, or a directory as Certbot, lego, acme.sh or a commercial CA
@@ -50,14 +53,35 @@ names, and clears the host's open order and backoff. Load balancers then drop
 their copies. The certificate is not revoked. If the host is routed and under an
 --acme-domain, the issuer orders a new one.
 
+With --account, first deactivates the account at every CA that the group uses, so
+that no copy of its key can order certificates. If a CA cannot be reached, the
+command fails and keeps the account.
+
 If the key file is lost, give the load balancers a new one, and run this command
-with --unreadable and the new file. They keep serving their local copies, and
-write them back.
+with --unreadable and the new file. It asks before it removes anything. The load
+balancers keep serving their local copies, and write them back.
 
 Examples:
   $ rosterctl certificate delete shop.example.com --secret-key-file lb.key
   $ rosterctl certificate delete '*.example.com' --secret-key-file lb.key
   $ rosterctl certificate delete --unreadable --secret-key-file new.key`;
+
+const REVOKE_HELP = `
+Tells the CA that the key of the certificate that Roster ordered for the host is
+compromised. The issuer then orders a new certificate with a new key, and the
+load balancers serve the revoked one until it arrives. Revoke an imported
+certificate with the tools of its CA.
+
+Example:
+  $ rosterctl certificate revoke shop.example.com --secret-key-file lb.key`;
+
+const ACCOUNT_HELP = `
+Asks each CA that the group uses. The URL is the accounturi of a CAA record, and
+a CA needs it to raise a rate limit. With -w json, prints
+{group, accounts: [{directory, url}]}.
+
+Example:
+  $ rosterctl certificate account --secret-key-file lb.key`;
 
 const REENCRYPT_HELP = `
 Distribute the new key file to the group's load balancers first. A concurrent
@@ -77,10 +101,16 @@ const addGroupFlags = (command: Command): Command =>
     .option('--secret-key-file <file>', "path to the load balancers' key file (required)")
     .option('--group <name>', `the load balancers' --certificate-group (default: ${DEFAULT_GROUP})`, parseGroup);
 
+const addAuthorityFlags = (command: Command): Command =>
+  addGroupFlags(command).option(
+    '--acme-ca-file <file>',
+    "CA certificates (PEM) that verify the CA's API, in addition to those that the load balancers use",
+  );
+
 export function addCertificateCommand(program: Command, context: Context): void {
   const certificate = program
     .command('certificate')
-    .description('Imports, lists and deletes the certificates of load balancers');
+    .description('Imports, lists, revokes and deletes the certificates of load balancers');
   addGroupFlags(certificate.command('import [path] [key]'))
     .description('Stores a certificate and its key for a group of load balancers')
     .option('--chain <file>', "the CA's intermediate certificates, if they are in a separate file")
@@ -94,10 +124,19 @@ export function addCertificateCommand(program: Command, context: Context): void 
     .option('--group <name>', 'show only this --certificate-group (default: all)', parseGroup)
     .addHelpText('after', LIST_HELP)
     .action((flags: GroupFlags) => listCertificates(context, flags));
-  addGroupFlags(certificate.command('delete [host]'))
+  addAuthorityFlags(certificate.command('account'))
+    .description("Shows the URL of a group's ACME account")
+    .addHelpText('after', ACCOUNT_HELP)
+    .action((flags: AuthorityFlags) => showAccount(context, flags));
+  addAuthorityFlags(certificate.command('revoke <host>'))
+    .description("Revokes a host's ACME certificate, and has it replaced")
+    .addHelpText('after', REVOKE_HELP)
+    .action((host: string, flags: AuthorityFlags) => revokeCertificate(context, host, flags));
+  addAuthorityFlags(certificate.command('delete [host]'))
     .description("Deletes a host's stored certificates from all load balancers")
-    .option('--account', 'delete the ACME account instead; the issuer creates a new one')
+    .option('--account', 'deactivate and delete the ACME account instead; the issuer creates a new one')
     .option('--unreadable', 'remove the records that the key file cannot decrypt instead')
+    .option('--yes', 'skip the confirmation prompt of --unreadable')
     .addHelpText('after', DELETE_HELP)
     .action((host: string | undefined, flags: DeleteFlags) => deleteRecords(context, host, flags));
   addGroupFlags(certificate.command('reencrypt'))

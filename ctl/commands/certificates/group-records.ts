@@ -129,6 +129,14 @@ export class GroupRecords {
     throw new CommandError(`record ${quote(isNew ? target : target.path)} keeps changing; run the command again`);
   }
 
+  /** Changes nothing. Call this before asking a CA for something that cannot be undone. */
+  async assertWritable(path: RecordPath): Promise<void> {
+    const { client, call } = this.#context;
+    const key = this.#prefix + path;
+    // The store checks the permissions for both branches.
+    await client.txn({ compare: [], success: [], failure: [del(key)] }, call).catch(this.#explainDenial);
+  }
+
   /** Throws instead of letting a caller overwrite a record that it cannot read. */
   requireReadable(stored: StoredGroupRecord | undefined): GroupRecord | undefined {
     if (stored === undefined) return undefined;

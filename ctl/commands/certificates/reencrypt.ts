@@ -3,7 +3,7 @@ import { decodeText } from '../../../client/kv/key.ts';
 import { isPathOf } from '../../../model/certificates/record-keys.ts';
 import { parseEnvelope } from '../../../model/certificates/records.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import type { Context } from '../../context/context.ts';
+import { CommandError, type Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatQuantity, isJson } from '../services/format.ts';
 import { type GroupFlags, GroupRecords, type StoredGroupRecord } from './group-records.ts';
@@ -14,7 +14,10 @@ export async function reencryptRecords(context: Context, flags: GroupFlags): Pro
   const { group, keyName: key } = records;
   const rewritten: string[] = [];
   const unreadable: StoredGroupRecord[] = [];
-  for (const known of await records.list()) {
+  const all = await records.list();
+  if (all.length === 0 && flags.group !== undefined)
+    throw new CommandError(`group ${group} has no records; check --group`);
+  for (const known of all) {
     // A renderer rewrites its own leased record.
     if (isPathOf(known.path, 'members')) continue;
     const isWritten = await records.update(known, (stored) => {

@@ -151,6 +151,31 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
     },
   );
 
+  it.skipIf(!haproxy?.program)('are replaced without a gap after a leak', async (context) => {
+    const rig = new HttpsRig(haproxy!);
+    context.onTestFinished(() => rig.close());
+    await rig.open(pebble);
+    const [first] = rig.balancers;
+    const run = (...args: string[]) => first.ctl('certificate', ...args, '--secret-key-file', rig.keyFile);
+    const readAccount = async () => JSON.parse(await run('account', '-w', 'json')).accounts[0].url;
+    await first.register('a/1', ['a.example.com']);
+    await rig.start(rig.acmeFlags);
+    const serial = await expectServed(rig, 'a.example.com');
+    const account = await readAccount();
+    expect(await run('account')).toContain(account);
+
+    expect(await run('delete', '--account')).toContain(`Deactivated ${account}.`);
+    await until(async () => expect(await readAccount()).not.toBe(account));
+    expect(await run('revoke', 'A.example.com')).toContain('Revoked the certificate for a.example.com.');
+    expect(await rig.pebble.readStatus(serial)).toBe('Revoked');
+    const served: unknown[] = [];
+    await until(async () => {
+      served.push(await handshake(first, 'a.example.com').then(({ serialNumber }) => serialNumber, String));
+      expect(served.at(-1)).not.toBe(serial);
+    });
+    expect(served.at(-1)).toBe(await expectServed(rig, 'a.example.com'));
+  });
+
   it.skipIf(!haproxy?.program)('are renewed, also after a reset of the CA, or report why not', async (context) => {
     const rig = new HttpsRig(haproxy!);
     context.onTestFinished(() => rig.close());

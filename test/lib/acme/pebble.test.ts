@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import { expect, type TestContext, test, vi } from 'vitest';
 import type { Order } from '../../../lib/acme/authority.ts';
 import { AcmeClient, type AcmeClientOptions } from '../../../lib/acme/client.ts';
+import { KeyHolder } from '../../../lib/acme/key-holder.ts';
 import { computeThumbprint, generateKey } from '../../../lib/acme/keys.ts';
 import { parseCertificate } from '../../../lib/certificates/certificate.ts';
 import { CERTIFICATE_PATTERN } from '../../../lib/tls/trust-anchors.ts';
@@ -31,7 +32,7 @@ async function setUp(context: TestContext, options: Partial<PebbleOptions> = {})
   const { directory, ca } = pebble;
   const defaults = { directory, ca, accountKey, email: 'ops@example.com', userAgent: 'test', signal: context.signal };
   const createClient = (changes: Partial<AcmeClientOptions> = {}) => new AcmeClient({ ...defaults, ...changes });
-  return { pebble, client: createClient(), createClient };
+  return { pebble, client: createClient(), createClient, defaults };
 }
 
 function waitForStatus(client: AcmeClient, { url }: Order, status: Order['status']): Promise<Order> {
@@ -62,6 +63,20 @@ test('issues certificates concurrently while the CA rejects nonces', async (cont
   const intermediate = new X509Certificate(pems[0]!.match(CERTIFICATE_PATTERN)!.at(-1)!);
   expect(intermediate.verify(new X509Certificate(pebble.root).publicKey)).toBe(true);
   await expect.poll(() => [pebble.countOrders(), pebble.countCertificates()], WAIT).toEqual([3, 3]);
+});
+
+test('deactivates an account, and revokes its certificate afterward', async (context) => {
+  const { client, pebble, defaults } = await setUp(context, { authorizationReusePercent: 100 });
+  const account = new KeyHolder({ ...defaults, key: defaults.accountKey });
+  expect(await account.findAccount()).toBeUndefined();
+  const pem = await issue(client, HOST);
+  await account.deactivateAccount((await account.findAccount())!);
+  expect(await account.findAccount()).toBeUndefined();
+  await expect(client.createOrder(HOST)).rejects.toMatchObject({ kind: 'rejected' });
+
+  await expect(new KeyHolder({ ...defaults, key: generateKey() }).revokeCertificate(pem)).rejects.toThrow('status 40');
+  for (let times = 0; times < 2; times++) await new KeyHolder({ ...defaults, key: pem }).revokeCertificate(pem);
+  expect(await pebble.readStatus(new X509Certificate(pem).serialNumber)).toBe('Revoked');
 });
 
 test('reports why validation failed', async (context) => {

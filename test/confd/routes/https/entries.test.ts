@@ -15,6 +15,7 @@ const obstacle = { reason: 'no', retryAtMs: 5 };
 
 it.for<[string, Partial<HostFacts>, string | undefined]>([
   ['a served certificate', {}, 'valid'],
+  ['a revoked one', { isRevoked: true }, 'expired'],
   ['one that is due', withDays(90, 16), 'valid'],
   ['one whose renewal has failed, but is not overdue', { ...withDays(90, 16), obstacle }, 'valid'],
   ['one that is overdue', withDays(90, 14), 'expiring'],

@@ -1,17 +1,23 @@
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { RecordCipher } from '../../../../client/certificates/record-cipher.ts';
 import { generateSecret } from '../../../../client/credentials/token-secret.ts';
 import { Client } from '../../../../client/etcd/client.ts';
 import { CredentialCalls } from '../../../../client/etcd/credentials.ts';
+import { addSecretKey, readSecretKeys } from '../../../../client/secrets/key-file.ts';
 import { listGrants } from '../../../../model/access/presets.ts';
 import { CERTIFICATES_PREFIX } from '../../../../model/certificates/record-keys.ts';
+import { replaceValue } from '../../../../model/certificates/register.ts';
 import { TRAFFIC_PREFIX } from '../../../../model/traffic/prefix.ts';
 import { formatTrafficKey } from '../../../../model/traffic/records.ts';
 import { buildReportKeys, buildValidEntry } from '../../../model/fleet/certificate-reports.ts';
 import { buildInstanceKeys, type Keys } from '../../../model/fleet/keys.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { enableTokens, type TokenCluster } from '../../../support/tokens.ts';
+import { createTempDirFactory } from '../../temp-dirs.ts';
 
 const KEY = `${CERTIFICATES_PREFIX}default/limits/`;
+const createDir = createTempDirFactory();
 
 let store: EmbeddedStore;
 let cluster: TokenCluster;
@@ -76,6 +82,19 @@ it('lets a viewer list certificates, with or without access to the records', asy
   expect((await run(`put ${KEY} x`)).code).toBe(1);
   await cluster.succeed(`role revoke-permission --prefix roster:viewer:ann ${CERTIFICATES_PREFIX}`);
   expect(await run('certificate list')).toEqual({ ...listing, stderr: expect.stringContaining(CERTIFICATES_PREFIX) });
+});
+
+it('does not let a viewer with the key file reach the CA', async () => {
+  const file = join(await createDir(), 'lb.key');
+  await addSecretKey(file, 'k1');
+  const version = { id: 'v', rank: 1, pem: '', names: ['a.test'], validFromMs: 0, validToMs: 1 };
+  const cipher = new RecordCipher(await readSecretKeys(file), 'viewed');
+  const [key, content] = [`${CERTIFICATES_PREFIX}viewed/acme/a.test`, replaceValue(undefined, version)];
+  await cluster.succeed(`put ${key} ${cipher.encrypt({ path: 'acme/a.test', content })}`);
+  const run = await createRunner('bob --preset viewer');
+  const { stderr } = await run(`certificate revoke a.test --group viewed --secret-key-file ${file}`);
+  await cluster.succeed(`del ${key}`);
+  expect(stderr).toContain('needs readwrite');
 });
 
 it('shows a team the certificates of its own hosts, or that they are unknown', async () => {

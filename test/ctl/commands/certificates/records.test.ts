@@ -15,6 +15,7 @@ import { splitIntoChunks } from '../../../../model/nested-writes.ts';
 import { issueCertificate, type KeyPair } from '../../../../server/transport/tls/issue.ts';
 import { issueOdd } from '../../../support/odd-certificates.ts';
 import { requirePeers } from '../../../support/peers.ts';
+import { freePort } from '../../../support/ports.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
@@ -137,11 +138,35 @@ describe.each(stores)('on %s', (storeName, start) => {
     expect((await run('delete a.test')).code).toBe(1);
   });
 
-  it('deletes the account', async () => {
-    await write({ path: 'account/', content: replaceValue(undefined, { id: 'v', rank: 0, key: '', thumbprint: '' }) });
-    expect((await run('delete --account')).code).toBe(0);
-    expect(await read('account/')).toEqual({ rivals: [], retired: [{ id: 'v', rank: 0 }] });
+  it('keeps the account unless a CA has been asked to deactivate it', async () => {
     expect((await run('delete --account')).stderr).toContain('has no ACME account');
+    await write({ path: 'account/', content: replaceValue(undefined, { id: 'v', rank: 0, key: '', thumbprint: '' }) });
+    const before = await readText('account/');
+    expect(await run('delete --account')).toMatchObject({ code: 1, stderr: expect.stringContaining("account's CA") });
+    const directory = `https://127.0.0.1:${await freePort()}/dir`;
+    await write({ path: 'members/1', content: { node: 'lb-1', digest: '', directory } });
+    expect(await run('delete --account')).toMatchObject({ code: 1, stderr: expect.stringContaining('ECONNREFUSED') });
+    expect(await readText('account/')).toBe(before);
+  });
+
+  it('fails for an unknown host or group', async () => {
+    await importText(bundle(leaf));
+    const inTypo = ['delete a.test', 'revoke a.test', 'delete --account', 'delete --unreadable --yes', 'reencrypt'];
+    for (const line of ['delete b.test', 'revoke b.test', ...inTypo.map((each) => `${each} --group typo`)])
+      expect(await run(line), line).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining(' has no ') });
+    expect(await run('revoke a.test')).toMatchObject({ code: 1, stderr: expect.stringContaining('is imported') });
+  });
+
+  it('asks before it removes unreadable records', async () => {
+    await importText(bundle(leaf));
+    const args = ['--endpoints', store.endpoint, 'certificate', 'delete', '--unreadable', '--secret-key-file'];
+    args.push(await createKeyFile());
+    expect(await rosterctl(args)).toMatchObject({ code: 1, stderr: expect.stringContaining('--yes') });
+    const declined = await rosterctl(args, { answer: () => Promise.resolve('n\n') });
+    expect(declined).toMatchObject({ code: 1, stderr: expect.stringContaining('1 of 1 record: imported/a.test') });
+    expect(await listPaths()).toEqual(['imported/a.test']);
+    expect((await rosterctl(args, { answer: () => Promise.resolve('y\n') })).code).toBe(0);
+    expect(await listPaths()).toEqual([]);
   });
 
   it('rejects another key file until the unreadable records are removed', async () => {
@@ -157,9 +182,9 @@ describe.each(stores)('on %s', (storeName, start) => {
         1,
         expect.stringContaining(`delete --unreadable --secret-key-file ${newFile}\n`),
       ]);
-    expect((await run('delete --unreadable')).stdout).toContain('1 unreadable record: junk [2J\n');
+    expect((await run('delete --unreadable --yes')).stdout).toContain('1 unreadable record: junk [2J\n');
     expect(await listPaths()).toEqual(['imported/a.test']);
-    await run('delete --unreadable', {}, newFile);
+    await run('delete --unreadable --yes', {}, newFile);
     expect((await importText(bundle(other), '', newFile)).code).toBe(0);
     expect((await client.range(prefixRange(formatGroupPrefix('internal')))).count).toBe(1);
   });
@@ -179,7 +204,7 @@ describe.each(stores)('on %s', (storeName, start) => {
       before,
       expect.stringContaining('"k2"'),
     ]);
-    await run('delete --unreadable');
+    await run('delete --unreadable --yes');
     expect(await run('reencrypt')).toMatchObject({ code: 0, stdout: 'Nothing to change in group default.\n' });
   });
 
