@@ -402,6 +402,8 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
       expect((await send('password')).headers['www-authenticate']).toMatch(/^Basic/);
       const statuses = ['alice:wrong', 'alice:secret'].map((auth) => listStatuses('password', { auth }));
       expect(await Promise.all(statuses)).toEqual([[401], [200]]);
+      for (const { seen } of await sendAllKinds('password', { auth: 'alice:secret' }))
+        expect(seen!.headers).not.toHaveProperty('authorization');
     },
     async sso() {
       const forged = { 'remote-user': 'root', 'x-forwarded-for': OFFICE };
