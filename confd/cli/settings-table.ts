@@ -137,7 +137,7 @@ function withFileKeys<Table extends FlagTable>(flags: Table): Table {
 
 const ROUTE_SETTINGS = withFileKeys({
   ...defineProxyFlags(
-    'run this proxy and make it serve the routes, instead of reading conf.d; implies --watch and --publish; include files are read only with --confdir',
+    'run this proxy and make it serve the routes, instead of reading conf.d; implies --watch and --publish; reads include files from --confdir, and routes.tmpl only if that flag is given',
   ),
   ...ROUTE_FLAGS,
   ...HTTPS_FLAGS,

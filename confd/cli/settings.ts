@@ -153,6 +153,7 @@ function readProxy({ values, given }: Flags): ProxyChoice | undefined {
     ...readProxySettings(name, { values, given }),
     usesHttps: name === 'caddy' || values['certificate-dir'] !== '' || readHttpsSettings(values, given).needsStore,
     confDir: given.has('confdir') ? values.confdir : undefined,
+    defaultConfDir: given.has('confdir') ? undefined : values.confdir,
   };
 }
 

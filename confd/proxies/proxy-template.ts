@@ -64,6 +64,8 @@ const OPTION_FIELDS = ['Options', 'Guards'];
 export const isProxyTarget = ({ src, proxy }: ProxyTarget): boolean =>
   proxy !== undefined || basename(src) === TEMPLATE_NAME;
 
+const usesDefaultDir = ({ proxy }: ProxyTarget): boolean => proxy?.standalone?.defaultConfDir !== undefined;
+
 export const resolveIncludeDir = (src: string): string => join(dirname(src), INCLUDE_DIR_NAME);
 
 export class ProxyTemplate {
@@ -97,6 +99,7 @@ export class ProxyTemplate {
     this.#store = new IncludeStore(resolveIncludeDir(target.src), {
       check: async (texts) => (isChecked ? checkIncludes(texts, this.#host!.options, target.dest) : undefined),
       statePath: isChecked && stateDir !== undefined ? join(stateDir, 'includes.json') : undefined,
+      isOptional: usesDefaultDir(target),
       log,
     });
   }
@@ -144,8 +147,7 @@ export class ProxyTemplate {
    */
   async load(isFailing = false): Promise<CompiledTemplate> {
     const { src, engine, proxy } = this.#target;
-    const hasFiles = proxy?.standalone?.hasConfDir ?? true;
-    const hasCopy = hasFiles && (await this.#findOwnTemplate());
+    const hasCopy = !usesDefaultDir(this.#target) && (await this.#findOwnTemplate());
     const text = hasCopy ? readFileOrEmpty(src) : '';
     this.#noteVersion(text);
     if (proxy === undefined) {
@@ -156,7 +158,7 @@ export class ProxyTemplate {
     this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
     this.#hasStaleSettings = this.#hasOwnTemplate && hasOtherSettings(text, proxy);
     const options = await this.#inspectHost(proxy);
-    const includes = hasFiles ? await this.#store.refresh(isFailing) : NO_INCLUDES;
+    const includes = await this.#store.refresh(isFailing);
     const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
     const base = await this.#cache.load(src, engine, builtIn);
     this.#appliesIncludes = !this.#hasOwnTemplate || base.outline().fields.has('Includes');

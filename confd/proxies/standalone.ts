@@ -37,8 +37,10 @@ const RUN_DIR_RETRY_MS = 10_000;
 
 export interface ProxyChoice extends ProxySettings {
   readonly usesHttps: boolean;
-  /** Holds the include files and the user's own template, if any. */
+  /** `--confdir`, which holds the include files and the user's own template, if any. */
   readonly confDir: string | undefined;
+  /** Set instead of `confDir` if that flag is not given. */
+  readonly defaultConfDir: string | undefined;
 }
 
 export class StandaloneProxy {
@@ -55,7 +57,7 @@ export class StandaloneProxy {
     this.#choice = choice;
     this.#options = options;
     this.#runDir = runDir;
-    this.#standalone = { runDir: runDir.path, destDir: runDir.path, hasConfDir: choice.confDir !== undefined };
+    this.#standalone = { runDir: runDir.path, destDir: runDir.path, defaultConfDir: choice.defaultConfDir };
   }
 
   /** Prepares enough for a preview. Rejects with a UsageError if the proxy is too old. */

@@ -333,7 +333,7 @@ export class Renderer {
   #mayHaveSecrets(): boolean {
     if (this.#options.keyFile === undefined) return false;
     const isBuiltIn = ({ proxy, src }: TemplateResource): boolean =>
-      proxy !== undefined && (proxy.standalone?.hasConfDir === false || !existsSync(src));
+      proxy !== undefined && (proxy.standalone?.defaultConfDir !== undefined || !existsSync(src));
     this.#hasOtherTemplates ||=
       this.#definitions.errors.length > 0 ||
       this.#resources.sets.some((set) => !set.resource.templates.every(isBuiltIn));

@@ -103,7 +103,8 @@ async function* readAhead(
 
 function parseProxyFlag({ text, standalone }: ProxyFlag, settings: ConfDirSettings): Resource[] {
   const file = join(resolveResourceDir(settings.confDir ?? ''), RESOURCE_NAME);
-  return parseResources(file, text, { ...settings, templateDir: resolveTemplateDir(settings.confDir), standalone });
+  const templateDir = resolveTemplateDir(standalone.defaultConfDir ?? settings.confDir);
+  return parseResources(file, text, { ...settings, templateDir, standalone });
 }
 
 /** Returns the `--template` resources, then the files in name order. Rejects only if `conf.d` itself cannot be read. */
@@ -166,12 +167,16 @@ const POLL_INTERVAL_MS = 1_000;
  * instances are exhausted.
  */
 export async function watchDirectories(
-  { confDir, templates: flags = [] }: Pick<ConfDirSettings, 'confDir' | 'templates'>,
+  { confDir, proxy, templates: flags = [] }: Pick<ConfDirSettings, 'confDir' | 'proxy' | 'templates'>,
   events: DirectoryEvents,
   log: Logger,
 ): Promise<{ close(): Promise<void> }> {
-  const templates = resolveTemplateDir(confDir);
-  const directories = confDir === undefined ? [] : [resolveResourceDir(confDir), templates];
+  const root = confDir ?? proxy?.standalone.defaultConfDir;
+  const templates = resolveTemplateDir(root);
+  const directories = [
+    confDir === undefined ? [] : resolveResourceDir(confDir),
+    root === undefined ? [] : templates,
+  ].flat();
   const files = new Set(flags.map(({ src }) => src));
   // Without a path, the watcher would never become ready.
   if (directories.length + files.size === 0) return { close: async () => {} };

@@ -51,6 +51,6 @@ export interface Standalone {
   readonly destDir: string;
   /** Where Caddy keeps its certificates. Undefined selects Caddy's default. */
   readonly dataDir?: string | undefined;
-  /** Whether `--confdir` is set, which may contain include files and a template. */
-  readonly hasConfDir?: boolean;
+  /** Set without `--confdir`. It supplies include files, but a template in it belongs to another renderer. */
+  readonly defaultConfDir?: string | undefined;
 }

@@ -2,7 +2,7 @@
  * Decides which version of each include file is in use. The versions in use have always passed the proxy's check together,
  * so a broken file cannot hold up the routes.
  */
-import { readFile } from 'node:fs/promises';
+import { lstat, readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../../lib/async/wait.ts';
 import { replaceStateFile } from '../../../lib/files/replace-file.ts';
@@ -30,6 +30,8 @@ export interface IncludeStoreDeps {
   check(texts: IncludeTexts): Promise<string | undefined>;
   /** Keeps the versions in use across restarts. */
   readonly statePath: string | undefined;
+  /** Set if nobody has named the directory. Until it has been used, it counts as empty if its parent is out of reach. */
+  readonly isOptional?: boolean;
   readonly log: Logger;
 }
 
@@ -86,6 +88,8 @@ export class IncludeStore {
   }
 
   async #readFiles(wasUsed: boolean): Promise<IncludeFiles> {
+    if (this.#deps.isOptional && !wasUsed && !(await lstat(this.#directory).catch(() => undefined)))
+      return { texts: new Map(), errors: new Map(), skipped: [] };
     const files = await readIncludeFiles(this.#directory, wasUsed);
     const known = [...(this.#files?.texts.keys() ?? []), ...this.#includes.blocked];
     if (known.every((name) => files.texts.has(name) || files.errors.has(name))) return files;

@@ -99,13 +99,12 @@ export function applyOptions(
 function findMissingPart(
   { isInvalid, https, snippets }: SiteRouteOptions,
   { texts, blocked }: Includes,
-  { upstreamCa, standalone }: OptionSources['settings'],
+  { upstreamCa }: OptionSources['settings'],
 ): string | undefined {
   if (isInvalid) return 'an option is invalid';
   if (https && upstreamCa === '') return `https requires --proxy-upstream-ca, with a CA file or "${UNVERIFIED_CA}"`;
   const missing = snippets.map(toSnippetKey).find((key) => !texts.has(key));
   if (missing === undefined) return undefined;
-  if (standalone?.hasConfDir === false) return 'snippets require --confdir';
   return `routes.d/${missing}.conf ${blocked.has(missing) ? 'is unusable; see rosterctl failing' : 'does not exist'}`;
 }
 

@@ -1,0 +1,48 @@
+/** What `roster confd --proxy` reads without `--confdir`. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { DEFAULT_PROXY_SETTINGS } from '../../../confd/proxies/common/settings.ts';
+import { ProxyTemplate } from '../../../confd/proxies/proxy-template.ts';
+import { StandaloneProxy } from '../../../confd/proxies/standalone.ts';
+import { loadResources } from '../../../confd/resources/conf-directory.ts';
+import { TemplateCache } from '../../../confd/templates/template-cache.ts';
+import { silentLogger } from '../../../lib/log/log.ts';
+import { createTempDirFactory } from '../../ctl/temp-dirs.ts';
+import { requirePeers } from '../../support/peers.ts';
+
+const createDir = createTempDirFactory();
+
+async function openTemplate(defaultConfDir: string): Promise<ProxyTemplate> {
+  const choice = { ...DEFAULT_PROXY_SETTINGS, name: 'haproxy', usesHttps: false, confDir: undefined } as const;
+  const proxy = await StandaloneProxy.create({ ...choice, defaultConfDir });
+  onTestFinished(() => proxy.close());
+  const { resources } = await loadResources({
+    confDir: undefined,
+    proxy: proxy.flag,
+    prefix: '',
+    prefixMode: 'replace',
+  });
+  const settings = { log: silentLogger, noop: false, syncOnly: false };
+  return new ProxyTemplate(resources[0]!.templates[0]!, new TemplateCache('.'), settings);
+}
+
+it('reads the include files, but not the template', async (context) => {
+  requirePeers(context, 'haproxy');
+  const directory = await createDir({ 'templates/routes.tmpl': '{{', 'templates/routes.d/a.test.conf': 'misspelled' });
+  const template = await openTemplate(directory);
+  await template.load();
+  expect(template.includeProblems).toEqual([expect.stringMatching(/a\.test\.conf: .*its hosts answer 503$/)]);
+  await rm(join(directory, 'templates'), { recursive: true });
+  await expect(template.load()).rejects.toThrow('cannot read the include files');
+});
+
+it('needs no directory that it can enter', async (context) => {
+  requirePeers(context, 'haproxy');
+  const directory = await createDir({ file: '' });
+  for (const name of ['missing', 'file']) {
+    const template = await openTemplate(join(directory, name));
+    await template.load();
+    expect(template.includeProblems).toEqual([]);
+  }
+});
