@@ -1,7 +1,7 @@
 /** Decides which hosts Caddy serves over HTTPS. It obtains a certificate for each of them, unless one is loaded. */
 
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
-import { isOrderable } from '../../routes/issuer/view.ts';
+import { isLeftToCaddy } from '../../routes/issuer/view.ts';
 import type { RoutedSite } from '../../templates/sources/routes.ts';
 
 /**
@@ -10,12 +10,15 @@ import type { RoutedSite } from '../../templates/sources/routes.ts';
  */
 export const LOCAL_HOST = '[.](localhost|local|home[.]arpa)$';
 
-/** Matches the hosts that Caddy must not order, because Roster is going to. It keeps those that it already has in `dest`. */
+/**
+ * Matches the hosts that Caddy must not order. Once `domains` are set, Roster orders the hosts in them, and nobody may order
+ * the others. Caddy keeps the hosts that it already has in `dest`, which would otherwise lose HTTPS.
+ */
 export function matchReservedHosts(domains: readonly string[], dest: string): (host: string) => boolean {
   let current: ReadonlySet<string> | undefined;
   return (host) => {
-    if (!isOrderable(host, domains)) return false;
-    current ??= new Set(readFileOrEmpty(dest).match(/(?<=https:\/\/)[\w.-]+/g));
+    if (isLeftToCaddy(host, domains)) return false;
+    current ??= new Set(readFileOrEmpty(dest).match(/(?<=^https:\/\/)[\w.-]+/gm));
     return !current.has(host);
   };
 }

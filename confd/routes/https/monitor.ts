@@ -10,7 +10,7 @@ import type { CertificateCheck } from '../certificates/certificate-screen.ts';
 import type { CertificateStore } from '../certificates/certificate-store.ts';
 import { type HttpsSettings, LETS_ENCRYPT_STAGING } from '../certificates/settings.ts';
 import type { IssuerCandidate } from '../issuer/candidate.ts';
-import { isOrderable, type Obstacle } from '../issuer/view.ts';
+import { isLeftToCaddy, isOrderable, type Obstacle } from '../issuer/view.ts';
 import { ANY_CERTIFICATE, HandshakeProbe, identifyLeaf } from '../probing/handshake-probe.ts';
 import { type HostFacts, judgeHost, mergeEntries } from './entries.ts';
 
@@ -122,7 +122,8 @@ export class CertificateMonitor {
     const validity = handshakes?.findValidity(host) ?? own;
     const certificate = validity && { ...validity, source: own?.source ?? 'caddy' };
     const isOrdered = isOrderable(host, settings.acme?.domains ?? candidate?.elected?.domains ?? []);
-    const provider = isOrdered ? 'acme' : proxy?.managesCertificates ? 'caddy' : undefined;
+    const isCaddys = proxy?.managesCertificates && isLeftToCaddy(host, settings.acme?.domains ?? []);
+    const provider = isOrdered ? 'acme' : isCaddys ? 'caddy' : undefined;
     const probe = handshakes?.getState(host);
     const needsCertificate = own === undefined || own.isRevoked || Date.now() >= findDueTime(own);
     const sharedObstacle = needsCertificate ? this.#findSharedObstacle(host, isOrdered, candidate) : undefined;

@@ -25,5 +25,12 @@ export interface Obstacle {
 export const isOrderable = (host: string, domains: readonly string[]): boolean =>
   !isWildcard(host) && isInDomains(host, domains);
 
+/** No public CA issues certificates for these. */
+const PRIVATE_HOST = /(?:^|[.])(?:localhost|local|internal|home[.]arpa)$/;
+
+/** Whether Caddy may provide the certificate of a new host itself. */
+export const isLeftToCaddy = (host: string, domains: readonly string[]): boolean =>
+  domains.length === 0 || (PRIVATE_HOST.test(host) && !isOrderable(host, domains));
+
 export const describeUnready = (nodes: readonly string[]): string =>
   nodes.length === 0 ? '' : `; not confirmed to answer the challenge: ${nodes.slice(0, 10).join(', ')}`;
