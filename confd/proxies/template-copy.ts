@@ -6,7 +6,7 @@ import { DEFAULT_PROXY_SETTINGS, type ProxySettings } from './common/settings.ts
 import { TEMPLATE_NAME } from './common/setup.ts';
 
 /** The version of Roster in which a built-in template last changed. */
-export const TEMPLATE_VERSION = '0.5.0';
+export const TEMPLATE_VERSION = '0.6.0';
 /** Stands for the version of a copy that has no mark, and supports neither include files nor `roster confd --proxy`. */
 export const UNMARKED_VERSION = 'unmarked';
 

@@ -10,7 +10,9 @@ import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
 import { applyIncludes, type ProxySite } from './common/sites.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
+import { formatWorkerIdentity } from './haproxy/worker-identity.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
+import { demandsClientCertificate } from './nginx/client-certificates.ts';
 import { addLocations } from './nginx/route-locations.ts';
 import { parseDirectives } from './nginx/syntax.ts';
 import { listUpstreams, renameUpstreams } from './nginx/upstreams.ts';
@@ -49,6 +51,13 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
   const { settings, routes, standalone, saveTable, isReserved = () => false } = sources;
   const httpsHosts = settings.name === 'caddy' ? listHttpsHosts(routes.sites(), isReserved) : [];
   const secured = new Set(httpsHosts);
+  const demands = new Map<string, boolean>();
+  // Each host with a certificate is a group, and most groups have the same files.
+  const needsClientCertificate = ({ includes }: ProxySite): boolean => {
+    const key = includes.join('\0');
+    if (!demands.has(key)) demands.set(key, demandsClientCertificate([global, ...includes]));
+    return demands.get(key)!;
+  };
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
@@ -61,6 +70,9 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
       const folder = sources.exportCertificates?.() ?? '';
       // Caddy rejects TLS settings in a block without an HTTPS address.
       return httpsHosts.length === 0 ? '' : folder;
+    },
+    get workerIdentity() {
+      return formatWorkerIdentity(global);
     },
     get hasGuards() {
       return sites.some(({ guards }) => guards.length > 0);
@@ -78,6 +90,7 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
         sites,
         secureHosts: sites.map(({ host }) => host).filter((host) => secured.has(host)),
         ...describeInclude(sites[0]!),
+        needsClientCertificate: settings.name === 'nginx' && needsClientCertificate(sites[0]!),
       }));
     },
     get upstreams() {

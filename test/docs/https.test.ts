@@ -41,6 +41,7 @@ it('docs/https.md gets a certificate from a test CA', async (context) => {
         expectedOutput:
           /^HOST +SOURCE +EXPIRES +SERVED BY +STATUS\nshop.example.com +acme +in \d+ days +1 of 1 +valid\n$/,
       },
+      'rosterctl certificate account': { expectedOutput: /^CA +ACCOUNT\nhttps:\S+\/dir +https:\S+\n$/ },
       curl: { expectedOutput: /"service":"shop"/ },
     },
   });

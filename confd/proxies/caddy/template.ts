@@ -1,7 +1,7 @@
 /** The built-in template for Caddy, which is its whole Caddyfile. */
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
-import { ACME_PATTERN, TOKEN_PATTERN } from '../common/challenge.ts';
+import { ACME_PATTERN, TOKEN_PATTERN, VALIDATION_PATHS } from '../common/challenge.ts';
 import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
@@ -45,7 +45,7 @@ const SNIPPETS = `
 const CHALLENGE = `
 {{- with $challenge := .Challenge}}{{range $at, $_ := .Patterns}}
 		@acme_host{{$at}} {
-			path ${ACME_PATH}*
+			path ${VALIDATION_PATHS.map((path) => `${path}*`).join(' ')}
 			header_regexp Host "(?i)^{{.}}[.]?(:[0-9]*)?$"
 		}
 		route @acme_host{{$at}} {

@@ -10,11 +10,13 @@ import { ACME_PATH } from './setup.ts';
 const DOMAINS_PER_PATTERN = 8;
 
 export const ACME_PATTERN = escapeDots(ACME_PATH);
+/** CAs accept a file in either as proof of control (CA/Browser Forum Baseline Requirements, 3.2.2.4.18 and 3.2.2.4.19). */
+export const VALIDATION_PATHS = [ACME_PATH, '/.well-known/pki-validation/'] as const;
 /** RFC 8555, section 8.3. Nothing else from the request is reflected. */
 export const TOKEN_PATTERN = '[A-Za-z0-9_-]+';
 
 export type ChallengeData = {
-  /** Together, these match the hosts whose challenge path belongs to Roster. */
+  /** Together, these match the hosts whose validation paths belong to Roster. */
   readonly patterns: readonly string[];
   readonly thumbprint: string;
 };

@@ -1,7 +1,7 @@
 /** The built-in template for HAProxy, which is its whole configuration. */
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
-import { ACME_PATTERN, TOKEN_PATTERN } from '../common/challenge.ts';
+import { ACME_PATTERN, TOKEN_PATTERN, VALIDATION_PATHS } from '../common/challenge.ts';
 import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
@@ -67,7 +67,7 @@ const CHALLENGE = `
 {{- end}}{{with .Thumbprint}}
   http-request return status 200 content-type text/plain lf-string '%[path,field(4,/)].{{.}}' if { path -m reg '^${ACME_PATTERN}${TOKEN_PATTERN}$' } acme_host
 {{- end}}
-  http-request return status 404 if { path_beg ${ACME_PATH} } acme_host
+  http-request return status 404 if { var(txn.path) -m beg ${VALIDATION_PATHS.join(' ')} } acme_host
 {{- end}}`;
 
 /** See common/guards.ts, and lookup-files.ts for the entries in the map. */
@@ -101,7 +101,7 @@ export function formatHaproxyTemplate(options: TemplateOptions): string {
 global
 {{- with .RunDir}}
   log stdout format raw local0
-  noreuseport
+  noreuseport{{$.WorkerIdentity}}
 {{- /* HAProxy sizes its tables by the descriptor limit, which container engines can set to a billion. */}}${since('2.6', 'fd-hard-limit 100000')}
   stats socket "{{.}}/admin.sock" mode 600 level admin
 {{- else}}

@@ -2,8 +2,9 @@
 import { dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
+import { escapeDots } from '../../routes/site-view.ts';
 import { isAtLeast } from '../common/build.ts';
-import { ACME_PATTERN, TOKEN_PATTERN } from '../common/challenge.ts';
+import { ACME_PATTERN, TOKEN_PATTERN, VALIDATION_PATHS } from '../common/challenge.ts';
 import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
@@ -123,6 +124,23 @@ function formatRedirect({ redirectsToHttps, httpPort, httpsPort }: TemplateOptio
 {{- end}}`;
 }
 
+/**
+ * Follows the choice of the route, because a route that exists only for ACME challenges must stay reachable. A request that
+ * a trusted proxy has received over HTTPS is not redirected, which would be a loop.
+ */
+function formatClientCertificateRule({ httpPort, httpsPort }: TemplateOptions): string {
+  return `
+{{- if and $ .NeedsClientCertificate}}
+  set $roster_key "$scheme $roster_scheme $roster_port";
+  if ($roster_path = ${ACME_PATH.slice(0, -1)}) { set $roster_key ""; }
+{{- if $first.Certificate}}
+  if ($roster_key = "http http :${httpPort}") { return 308 https://$host${formatHttpsPort(httpsPort)}$request_uri; }
+  if ($roster_key ~ "^http http ") { return 308 https://$host$request_uri; }
+{{- end}}
+  if ($roster_key ~ "^http ") { return 403; }
+{{- end}}`;
+}
+
 export function formatNginxTemplate(options: TemplateOptions): string {
   const { build, hasAccessLog, httpPort } = options;
   const http2Defaults = listHttp2Defaults(build);
@@ -165,7 +183,7 @@ ${formatMainStart(options)}
 {{- range .Patterns}}{{if $challenge.Thumbprint}}
   if ($roster_key ~ "^{{.}} ${ACME_PATTERN}(?<roster_token>${TOKEN_PATTERN})\\z") { return 200 "$roster_token.{{$challenge.Thumbprint}}"; }
 {{- end}}
-  if ($roster_key ~ "^{{.}} ${ACME_PATTERN}") { return 404; }
+  if ($roster_key ~ "^{{.}} (?:${VALIDATION_PATHS.map(escapeDots).join('|')})") { return 404; }
 {{- end}}{{end}}
 {{- end}}
 
@@ -285,7 +303,7 @@ ${headers.join('\n')}
   location @{{$name}} { {{$settings}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
   location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
 {{- end}}
-{{- end}}{{end}}
+{{- end}}{{end}}${formatClientCertificateRule(options)}
 {{range $includes}}
 {{.}}
 {{end}}

@@ -68,12 +68,27 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
       expectOrders(rig, 4);
       for (const { log } of rig.balancers)
         expect(log).not.toMatch(/"obtaining certificate","identifier":"\w+\.example\.com"/);
+      if (build.proxy === 'caddy') {
+        // Outside the domains, Caddy keeps only the hosts that it already had.
+        const files = await Promise.all(rig.balancers.map((each) => each.readFile()));
+        expect(files.map((text) => text.includes('https://notexample.com'))).toEqual([true, false]);
+        expect((await readCertificateReport(rig.balancers[1]))!.entries).toContainEqual(
+          expect.objectContaining({
+            name: 'notexample.com',
+            detail: expect.stringContaining('not in an --acme-domain'),
+          }),
+        );
+      }
 
       // No route can answer a challenge in the domains, and the other hosts keep the path.
       for (const host of ['x.wild.example.com', 'A.Example.com.', 'unrouted.example.com', 'shop.localhost'])
         for (const token of ['', '%3Cb%3E', 'a/b', 'a.b'])
           expect(await other.ask(host, CHALLENGE + token), `${host} ${token}`).toBe(404);
       expect(await other.ask('notexample.com', `${CHALLENGE}token`)).toBe('other');
+      const proof = '/.well-known/pki-validation/proof.txt';
+      for (const host of ['x.wild.example.com', 'A.Example.com.']) expect(await other.ask(host, proof), host).toBe(404);
+      expect(await other.ask('a.example.com', proof, { ca: rig.pebble.root })).toBe(404);
+      expect(await other.ask('notexample.com', proof)).toBe('other');
       expect(await other.ask('a.example.com')).toBe(308);
       await until(async () =>
         expect(await readStates(other)).toMatchObject({
