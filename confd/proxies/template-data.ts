@@ -1,5 +1,6 @@
 /** Builds the dot of a proxy's template. Each field is computed only if the template reads it. */
 
+import { readFileOrEmpty } from '../../lib/files/read-file.ts';
 import type { Refusals } from '../routes/refusals.ts';
 import type { TemplateData } from '../templates/go/template-data.ts';
 import type { RouteSource } from '../templates/sources/routes.ts';
@@ -12,7 +13,8 @@ import { applyIncludes, type ProxySite } from './common/sites.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
 import { formatWorkerIdentity } from './haproxy/worker-identity.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
-import { demandsClientCertificate } from './nginx/client-certificates.ts';
+import { matchClientCertificateSites } from './nginx/client-certificates.ts';
+import { MAIN_FILE } from './nginx/main-file.ts';
 import { addLocations } from './nginx/route-locations.ts';
 import { parseDirectives } from './nginx/syntax.ts';
 import { listUpstreams, renameUpstreams } from './nginx/upstreams.ts';
@@ -51,13 +53,6 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
   const { settings, routes, standalone, saveTable, isReserved = () => false } = sources;
   const httpsHosts = settings.name === 'caddy' ? listHttpsHosts(routes.sites(), isReserved) : [];
   const secured = new Set(httpsHosts);
-  const demands = new Map<string, boolean>();
-  // Each host with a certificate is a group, and most groups have the same files.
-  const needsClientCertificate = ({ includes }: ProxySite): boolean => {
-    const key = includes.join('\0');
-    if (!demands.has(key)) demands.set(key, demandsClientCertificate([global, ...includes]));
-    return demands.get(key)!;
-  };
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
@@ -85,12 +80,16 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
       return longestMs > DEFAULT_TIMEOUT_MS ? toSeconds(longestMs) : '';
     },
     get groups() {
+      const needsClientCertificate =
+        settings.name === 'nginx'
+          ? matchClientCertificateSites(global, standalone ? '' : readFileOrEmpty(MAIN_FILE))
+          : () => false;
       return groupSites(sites).map(({ pattern, sites }) => ({
         pattern,
         sites,
         secureHosts: sites.map(({ host }) => host).filter((host) => secured.has(host)),
         ...describeInclude(sites[0]!),
-        needsClientCertificate: settings.name === 'nginx' && needsClientCertificate(sites[0]!),
+        needsClientCertificate: needsClientCertificate(sites[0]!),
       }));
     },
     get upstreams() {

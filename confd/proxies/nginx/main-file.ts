@@ -18,6 +18,12 @@ const DESTS: Readonly<Record<string, string>> = {
 const findHttp = (main: string): Directive | undefined =>
   parseDirectives(main).find(({ words }) => words[0] === 'http');
 
+/** The directives that every server inherits, apart from those in included files. */
+export const readHttpSettings = (main: string): string =>
+  (findHttp(main)?.children ?? [])
+    .flatMap(({ words, children, start, end }) => (children || words[0] === 'include' ? [] : main.slice(start, end)))
+    .join('\n');
+
 const readPattern = ({ words: [name, path = ''] }: Directive): string =>
   name === 'include' ? resolve(dirname(MAIN_FILE), path) : '';
 

@@ -88,7 +88,7 @@ describe.skipIf(pebble === undefined).concurrent('automatic certificates', () =>
       const proof = '/.well-known/pki-validation/proof.txt';
       for (const host of ['x.wild.example.com', 'A.Example.com.']) expect(await other.ask(host, proof), host).toBe(404);
       expect(await other.ask('a.example.com', proof, { ca: rig.pebble.root })).toBe(404);
-      expect(await other.ask('notexample.com', proof)).toBe('other');
+      expect(await rig.balancers[1].ask('notexample.com', proof)).toBe('other');
       expect(await other.ask('a.example.com')).toBe(308);
       await until(async () =>
         expect(await readStates(other)).toMatchObject({
