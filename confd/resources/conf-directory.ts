@@ -2,6 +2,7 @@
  * Loads and watches the confd directory: resources in `conf.d/` (`*.toml` at any depth) and templates in `templates/`.
  * An invalid file does not affect other files.
  */
+import { existsSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
@@ -12,7 +13,7 @@ import { detectFormat } from '../../lib/formats/detect-format.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { PrefixMode } from '../keys/scope.ts';
 import type { Standalone } from '../proxies/common/settings.ts';
-import { RESOURCE_NAME } from '../proxies/common/setup.ts';
+import { INCLUDE_DIR_NAME, RESOURCE_NAME } from '../proxies/common/setup.ts';
 import { createFlagResource, type TemplateFlag } from './template-flag.ts';
 import { parseResources, type Resource, ResourceError } from './template-resource.ts';
 
@@ -181,6 +182,7 @@ export async function watchDirectories(
   // Without a path, the watcher would never become ready.
   if (directories.length + files.size === 0) return { close: async () => {} };
   let usePolling = false;
+  let isWatched = root === undefined || existsSync(root);
   const open = async (): Promise<FSWatcher> => {
     const watcher = watch([...directories, ...files], {
       ignoreInitial: true,
@@ -217,5 +219,17 @@ export async function watchDirectories(
     awaited = current;
     await awaited;
   }
-  return { close: async () => (await current).close() };
+  // The watcher does not notice a directory that is created together with its parent.
+  const poller = setInterval(() => {
+    if (isWatched || !existsSync(templates)) return;
+    isWatched = true;
+    current = current.then((old) => old.close()).then(open);
+    void current.then(() => events.onTemplate(join(templates, INCLUDE_DIR_NAME)));
+  }, POLL_INTERVAL_MS).unref();
+  return {
+    async close() {
+      clearInterval(poller);
+      await (await current).close();
+    },
+  };
 }

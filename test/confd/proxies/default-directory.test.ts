@@ -1,15 +1,16 @@
 /** What `roster confd --proxy` reads without `--confdir`. */
-import { rm } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { DEFAULT_PROXY_SETTINGS } from '../../../confd/proxies/common/settings.ts';
 import { ProxyTemplate } from '../../../confd/proxies/proxy-template.ts';
 import { StandaloneProxy } from '../../../confd/proxies/standalone.ts';
-import { loadResources } from '../../../confd/resources/conf-directory.ts';
+import { loadResources, watchDirectories } from '../../../confd/resources/conf-directory.ts';
 import { TemplateCache } from '../../../confd/templates/template-cache.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import { createTempDirFactory } from '../../ctl/temp-dirs.ts';
 import { requirePeers } from '../../support/peers.ts';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 
 const createDir = createTempDirFactory();
 
@@ -45,4 +46,18 @@ it('needs no directory that it can enter', async (context) => {
     await template.load();
     expect(template.includeProblems).toEqual([]);
   }
+});
+
+it('watches a directory that is created later', async () => {
+  const defaultConfDir = join(await createDir(), 'confd');
+  const proxy = { text: '', standalone: { runDir: '', destDir: '', defaultConfDir } };
+  const changed: string[] = [];
+  const events = { onResources: () => {}, onTemplate: (path: string) => void changed.push(path) };
+  const watcher = await watchDirectories({ confDir: undefined, proxy }, events, silentLogger);
+  onTestFinished(() => watcher.close());
+  const directory = join(defaultConfDir, 'templates/routes.d');
+  await mkdir(directory, { recursive: true });
+  await expect.poll(() => changed, { timeout: WAIT_TIMEOUT_MS }).toContain(directory);
+  await writeFile(join(directory, 'a.test.conf'), '');
+  await expect.poll(() => changed, { timeout: WAIT_TIMEOUT_MS }).toContain(join(directory, 'a.test.conf'));
 });
