@@ -178,6 +178,8 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'server/member/measurements': ['core'],
   'server/member/problems': ['server/transport/tls', 'server/config', 'core'],
   'server/member/peer': [
+    'model/json.ts',
+    'lib/files',
     'server/member/measurements',
     'server/transport/listen',
     'server/transport/tls',

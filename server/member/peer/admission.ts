@@ -8,7 +8,7 @@ import { compareRosterVersions } from '../../../core/membership/roster-versions.
 import type { Identity } from '../../config/identity.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import type { PeerAddress } from './address-book.ts';
-import { buildCredentialHeaders, parseCredentials } from './handshake.ts';
+import { type Admitted, buildCredentialHeaders, parseCredentials } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 import type { Tickets } from './tickets.ts';
 import { fetchConfirmation, fetchMembers, fetchVersion, type PeerRequestOptions } from './peer-client.ts';
@@ -16,7 +16,7 @@ import { fetchConfirmation, fetchMembers, fetchVersion, type PeerRequestOptions 
 /** Older members send no credentials, and admit anyone themselves. */
 const CREDENTIALS_VERSION = '0.6.0';
 
-export interface AdmissionOptions {
+export interface PeerAdmissionOptions {
   readonly identity: Identity;
   readonly tickets: Tickets;
   readonly tls: Tls | undefined;
@@ -26,20 +26,15 @@ export interface AdmissionOptions {
   readonly isRemoved: (id: bigint) => boolean;
 }
 
-export interface Admitted {
-  /** The tickets for the caller, if it has proved to be a member that this one knows. */
-  readonly handover?: string;
-}
-
 const succeedsForAny = <T>(items: readonly T[], attempt: (item: T) => Promise<boolean>): Promise<boolean> =>
   Promise.any(items.map(async (item) => (await attempt(item)) || Promise.reject(new Error('no')))).catch(() => false);
 
-export class Admission {
-  readonly #options: AdmissionOptions;
+export class PeerAdmission {
+  readonly #options: PeerAdmissionOptions;
   readonly #closing = new AbortController();
   #callbacks = 0;
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: PeerAdmissionOptions) {
     this.#options = options;
   }
 

@@ -86,13 +86,13 @@ export function buildHandshakeHeaders(
 }
 
 /** What a caller claims about itself. */
-export interface Credentials {
+export interface PeerCredentials {
   readonly from: bigint | undefined;
   readonly token: string | undefined;
   readonly ticket: string | undefined;
 }
 
-export function buildCredentialHeaders({ from, token, ticket }: Credentials): Record<string, string> {
+export function buildCredentialHeaders({ from, token, ticket }: PeerCredentials): Record<string, string> {
   return {
     ...(from !== undefined && { [FROM_HEADER]: formatHexId(from) }),
     ...(token !== undefined && { [TOKEN_HEADER]: token }),
@@ -100,7 +100,7 @@ export function buildCredentialHeaders({ from, token, ticket }: Credentials): Re
   };
 }
 
-export function parseCredentials(headers: IncomingHttpHeaders): Credentials {
+export function parseCredentials(headers: IncomingHttpHeaders): PeerCredentials {
   const [token, ticket] = [headers[TOKEN_HEADER]?.toString(), headers[TICKET_HEADER]?.toString()];
   return { from: parseHexId(headers[FROM_HEADER]), token, ticket };
 }
@@ -116,6 +116,11 @@ function parseAnnouncedUrls(header: string | string[] | undefined): string[] {
   if (typeof header !== 'string') return [];
   const urls = header.split(',');
   return urls.length > ANNOUNCED_URLS_MAX ? [] : (parsePeerUrls(urls) ?? []).filter(isAnnounceable);
+}
+
+export interface Admitted {
+  /** The tickets for the caller, if it has proved to be a member that this one knows. */
+  readonly handover?: string;
 }
 
 export interface AcceptedHandshake {

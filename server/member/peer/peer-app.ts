@@ -2,17 +2,21 @@
  * The HTTP endpoints on a member's peer URLs. The member list, version and health are public, as in etcd, because a new
  * member needs them before it has an identity.
  */
+import type { IncomingHttpHeaders } from 'node:http';
 import { Hono, type MiddlewareHandler } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import type { RejectedHost } from '../../../core/wire/credentials.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Identity } from '../../config/identity.ts';
 import type { Versions } from '../../config/version.ts';
-import type { Admission } from './admission.ts';
-import { CLUSTER_ID_HEADER, formatHexId, LANE_PATHS } from './handshake.ts';
+import { type Admitted, CLUSTER_ID_HEADER, formatHexId, LANE_PATHS } from './handshake.ts';
 
 export interface PeerHandlers {
-  readonly admission: Pick<Admission, 'admit' | 'confirms'>;
+  /** See admission.ts. */
+  readonly admission: {
+    admit(headers: IncomingHttpHeaders): Promise<Admitted | undefined>;
+    confirms(headers: IncomingHttpHeaders): boolean;
+  };
   /** The cluster members as known to this member. */
   readonly members: () => readonly Member[];
   readonly version: () => Versions;

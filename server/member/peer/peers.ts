@@ -13,7 +13,7 @@ import type { Logger } from '../../config/log.ts';
 import { DEFAULT_PEER_URL, type ServeFlags } from '../../config/serve-flags.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { AddressBook, type PeerAddress } from './address-book.ts';
-import { Admission } from './admission.ts';
+import { PeerAdmission } from './admission.ts';
 import { PEER_DEFAULTS } from './limits.ts';
 import { TICKETS_FILE, Tickets } from './tickets.ts';
 import type { KeysHash, MemberStatus, PeerHandlers } from './peer-app.ts';
@@ -47,7 +47,7 @@ export class Peers implements Transport {
   readonly #transport: PeerTransport;
   readonly #server: PeerServer;
   readonly #tickets: Tickets;
-  readonly #admission: Admission;
+  readonly #admission: PeerAdmission;
   readonly #addresses: AddressBook;
   readonly #relocatedPeers: ReadonlyMap<string, readonly string[]>;
   readonly #ticker: NodeJS.Timeout;
@@ -59,7 +59,7 @@ export class Peers implements Transport {
     this.#addresses = new AddressBook(identity.memberId, PEER_DEFAULTS.strangersMax);
     this.#relocatedPeers = findRelocatedPeers(machine.membership.member(identity.memberId), options.flags);
     this.#tickets = new Tickets(directory === undefined ? undefined : join(directory, TICKETS_FILE), log);
-    const admission = new Admission({
+    const admission = new PeerAdmission({
       identity,
       tickets: this.#tickets,
       tls: this.#tls,

@@ -33,7 +33,6 @@ import { type ListenerTls, listCertificateValidities } from '../../member/proble
 import type { Problem } from '../../member/problems/problem.ts';
 import { collectProblems, logNewProblems } from '../../member/problems/sources.ts';
 import { advanceElectionTicks } from '../../member/start/election-advance.ts';
-import { trustsOnlyPeers } from '../../member/start/peer-trust.ts';
 import { promoteSelf } from '../../member/start/promotion.ts';
 import { publishAttributes } from '../../member/start/publication.ts';
 import { waitUntilReady } from '../../member/start/readiness.ts';
@@ -47,6 +46,7 @@ import {
 } from '../../member/start/start-warnings.ts';
 import type { Storage } from '../../member/start/storage.ts';
 import type { MemberTls } from '../../transport/tls/member-tls.ts';
+import { trustsOnlyPeers } from '../../transport/tls/peer-trust.ts';
 import { createClientApi } from './client-api.ts';
 import { MaintenanceLoop } from './maintenance-loop.ts';
 import { createRaftNode } from './raft-node.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { buildVersions } from '../../../../server/config/version.ts';
 import type { PeerAddress } from '../../../../server/member/peer/address-book.ts';
-import { Admission } from '../../../../server/member/peer/admission.ts';
+import { PeerAdmission } from '../../../../server/member/peer/admission.ts';
 import { buildCredentialHeaders } from '../../../../server/member/peer/handshake.ts';
 import { PEER_DEFAULTS } from '../../../../server/member/peer/limits.ts';
 import { Tickets } from '../../../../server/member/peer/tickets.ts';
@@ -19,7 +19,7 @@ const NOWHERE = 'unix:///nonexistent/peer.sock';
 async function start(id: bigint, { release = '0.6.0', callbacksMax = PEER_DEFAULTS.callbacksMax } = {}) {
   const view = { members: [] as PeerAddress[], removed: new Set<bigint>() };
   const tickets = new Tickets(undefined, log);
-  const admission = new Admission({
+  const admission = new PeerAdmission({
     identity: { clusterId: CLUSTER_ID, memberId: id },
     tickets,
     tls: undefined,

@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import type { Tls } from '../../transport/tls/tls.ts';
+import type { Tls } from './tls.ts';
 
 /** Whether the peer port demands a certificate, and rejects those of clients. */
 export function trustsOnlyPeers(client: Tls | undefined, peer: Tls | undefined): boolean {

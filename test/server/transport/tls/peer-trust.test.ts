@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { trustsOnlyPeers } from '../../../../server/member/start/peer-trust.ts';
+import { trustsOnlyPeers } from '../../../../server/transport/tls/peer-trust.ts';
 import type { TlsPolicy } from '../../../../server/transport/tls/policy.ts';
 import { Tls } from '../../../../server/transport/tls/tls.ts';
-import { hasOpenssl, TestCa } from '../../transport/tls/certificate-authority.ts';
+import { hasOpenssl, TestCa } from './certificate-authority.ts';
 
 it.skipIf(!hasOpenssl)('tells whether the peer port rejects client certificates', ({ onTestFinished }) => {
   const [users, members] = [new TestCa('ours'), new TestCa('ours')];
