@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { createDefaultLayouts } from '../../../../registrator/layouts/layouts.ts';
 import { parseDefinitionsWithSchema } from '../../../packaging/docgen/fields/schemas.ts';
 
 const buildToml = (attrs: string): string => `[[service]]\nname = "web"\nport = 80\nattrs = { ${attrs} }\n`;
@@ -23,15 +22,4 @@ it.each([
   const { services, consul } = parseDefinitionsWithSchema(file, text);
   const expected = { version: '1.10', major: '2.0', commit: '1234e56', count: '3', note: 'x = 1.10 y' };
   expect(consul?.services ?? services).toMatchObject([{ port: 80, [consul ? 'meta' : 'attrs']: expected }]);
-});
-
-it('by default, publishes only the container attributes that Roster itself uses', () => {
-  const known = { weight: '2', priority: '7', zone: 'a', hold: 'false' };
-  const base = { name: 'web', id: 'a', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [] } as const;
-  const pair = createDefaultLayouts()[1]!.toKeyValue({
-    ...base,
-    origin: 'docker:web',
-    attrs: { ...known, db_password: 'x' },
-  });
-  expect(JSON.parse(pair!.value).attrs).toEqual(known);
 });

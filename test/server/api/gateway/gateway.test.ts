@@ -49,7 +49,7 @@ describe('RPC table', () => {
     const under = (prefix: string, ...names: string[]) => names.map((name) => `${prefix}/${name}`);
     const extensions = [
       ...under('history', 'authors', 'changes', 'revisionat'),
-      ...under('credentials', 'cabundle', 'certificate/revoke', 'identity', 'list', 'revocations'),
+      ...under('credentials', 'cabundle', 'certificate/revoke', 'export', 'identity', 'list', 'revocations'),
       ...under('credentials/host', 'checkin', 'enroll', 'forget', 'rejected', 'revoke'),
       ...under('credentials/token', 'create', 'exchange', 'logout', 'revoke'),
     ];
