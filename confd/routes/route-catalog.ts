@@ -139,7 +139,7 @@ export class RouteCatalog {
     if (this.#status === 'unused') return;
     this.#loading ??= Promise.all([this.#memory.load(), this.https?.start()]).then(() => {
       this.#status = 'loaded';
-      this.#holders = new AddressHolders();
+      this.#holders = new AddressHolders(this.#memory.addressOwners);
       for (const name of this.#source.names()) this.#updateHolders(name);
     });
     await this.#loading;
@@ -148,8 +148,7 @@ export class RouteCatalog {
 
   invalidate(name: string): void {
     this.#claims.delete(name);
-    // Templates follow only the services that have routes.
-    if (this.#updateHolders(name) && !this.#source.select(name).some(declaresRoutes)) this.notifyChange();
+    this.#updateHolders(name);
   }
 
   read(includeHeld: boolean): ServedRoutes {
@@ -158,7 +157,7 @@ export class RouteCatalog {
     this.#taken = taken;
     const names = this.#source.names();
     const full = this.#buildTable(names.map((name) => this.#getClaims(name)));
-    this.#memory.update(full.routes);
+    this.#memory.update(full.routes, this.#holders?.sharedOwners);
     const table = includeHeld ? full : this.#buildTable(names.map((name) => this.#collect(name, [])));
     this.#summary = summarize(table);
     const { sites, problems } = arrangeSites(table, this.#policy, [...(this.certificateChoices?.keys() ?? [])]);
@@ -185,10 +184,10 @@ export class RouteCatalog {
     await Promise.all([this.#memory.close(), this.#users.close(), this.https?.close(), this.#probe?.close()]);
   }
 
-  #updateHolders(name: string): boolean {
-    if (this.#holders === undefined) return false;
+  #updateHolders(name: string): void {
+    if (this.#holders === undefined) return;
     const registered = this.#source.select(name).filter((instance) => !instance.held);
-    return this.#holders.update(name, [...registered, ...this.#source.listHeld(name)]);
+    this.#holders.update(name, [...registered, ...this.#source.listHeld(name)]);
   }
 
   #buildTable(claims: readonly ServiceClaims[]): RouteTable {

@@ -1,9 +1,12 @@
-/** Remembers each route for an hour after its last instance has left, also across restarts. */
+/**
+ * Remembers each route for an hour after its last instance has left, and the owners of shared addresses, also across
+ * restarts.
+ */
 import { readFile } from 'node:fs/promises';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { replaceStateFile } from '../../lib/files/replace-file.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
-import { isObject, isString, parseObjectOrEmpty } from '../../model/json.ts';
+import { isObject, isRecordOf, isString, parseObjectOrEmpty } from '../../model/json.ts';
 import type { Claim } from '../../model/routes/claims.ts';
 import { formatRoute, formatRouteKey, parseRouteOrPlaceholder } from '../../model/routes/route.ts';
 import type { RetainedRoute } from '../../model/routes/table.ts';
@@ -21,6 +24,7 @@ export class RouteMemory {
   readonly #expiry: ScheduledTask;
   readonly #saver = new ScheduledTask(() => this.#save());
   #routes = new Map<string, RememberedRoute>();
+  #addressOwners: Readonly<Record<string, string>> = {};
   #savedText = '';
   #hasFailed = false;
 
@@ -34,7 +38,8 @@ export class RouteMemory {
   /** Never rejects. Without its file, the renderer only forgets the routes that have no instances. */
   async load(): Promise<void> {
     this.#savedText = this.#path === undefined ? '' : await readFile(this.#path, 'utf8').catch(() => '');
-    const { routes } = parseObjectOrEmpty(this.#savedText);
+    const { routes, addressOwners } = parseObjectOrEmpty(this.#savedText);
+    if (isRecordOf(addressOwners, isString)) this.#addressOwners = addressOwners as Record<string, string>;
     for (const { route: text, service, leftMs } of Array.isArray(routes) ? routes.filter(isObject) : []) {
       const route = parseRouteOrPlaceholder(isString(text) ? text : '');
       if (route === undefined || !isString(service)) continue;
@@ -44,6 +49,10 @@ export class RouteMemory {
     }
   }
 
+  get addressOwners(): Readonly<Record<string, string>> {
+    return this.#addressOwners;
+  }
+
   /** The routes that had instances within the last hour. */
   list(): RetainedRoute[] {
     const nowMs = Date.now();
@@ -51,7 +60,8 @@ export class RouteMemory {
   }
 
   /** Replaces the memory with the routes of a table, whose limit therefore bounds it. */
-  update(claims: readonly Claim[]): void {
+  update(claims: readonly Claim[], addressOwners = this.#addressOwners): void {
+    this.#addressOwners = addressOwners;
     const nowMs = Date.now();
     const previous = this.#routes;
     this.#routes = new Map();
@@ -72,7 +82,7 @@ export class RouteMemory {
   async #save(): Promise<void> {
     if (this.#path === undefined) return;
     const routes = [...this.#routes.values()].map((each) => ({ ...each, route: formatRoute(each.route) }));
-    const text = `${JSON.stringify({ format: 1, routes })}\n`;
+    const text = `${JSON.stringify({ format: 1, routes, addressOwners: this.#addressOwners })}\n`;
     if (text === this.#savedText) return;
     try {
       await replaceStateFile(this.#path, text);

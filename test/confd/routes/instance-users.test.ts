@@ -32,16 +32,19 @@ it("no renderer serves a route to another user's address, and route list says wh
   const connect = (user: string) => {
     const client = new Client({ endpoints: [store.endpoint], user, password: 'pw' });
     onTestFinished(() => client.close());
-    return (name: string, port: number, fields = {}) =>
-      client.put(`/catalog/${name}/1`, JSON.stringify({ ip: '10.0.0.1', port, ...fields }));
+    return (name: string, port?: number, fields = {}) =>
+      port === undefined
+        ? client.delete(`/catalog/${name}/1`)
+        : client.put(`/catalog/${name}/1`, JSON.stringify({ ip: '10.0.0.1', port, ...fields }));
   };
+  const renderers: TestProcess[] = [];
   const startRenderer = (name: string) => {
     const confDir = join(directory, name);
     const dest = join(confDir, 'out');
     for (const part of ['conf.d', 'templates']) mkdirSync(join(confDir, part), { recursive: true });
     writeFileSync(join(confDir, 'templates', 'routes'), TEMPLATE);
     writeFileSync(join(confDir, 'conf.d', 'routes.toml'), `[template]\nsrc = "routes"\ndest = "${dest}"\n`);
-    const flags = `--watch --node ${store.endpoint} --username lb --password pw --publish state --node-name ${name}`;
+    const flags = `--watch --node ${store.endpoint} --username lb --password pw --publish state --node-name ${name} --state-dir ${confDir}/state`;
     const renderer = new TestProcess(process.execPath, [
       rosterMain,
       'confd',
@@ -50,10 +53,11 @@ it("no renderer serves a route to another user's address, and route list says wh
       ...flags.split(' '),
     ]);
     onTestFinished(() => renderer.kill('SIGKILL'));
+    renderers.push(renderer);
     return () => (existsSync(dest) ? readFileSync(dest, 'utf8') : undefined);
   };
   const [ann, bob] = [connect('ann'), connect('bob')];
-  await ann('admin', 1);
+  await bob('exporter', 1);
   await ann('shop', 1, { routes: ['shop.test'] });
   await bob('blog', 2, { routes: ['blog.test'] });
   const first = startRenderer('lb1');
@@ -61,19 +65,23 @@ it("no renderer serves a route to another user's address, and route list says wh
 
   await bob('sneak', 1, { routes: ['sneak.test'] });
   const listRoutes = async () => (await ctl('--user root:pw route list')).stdout;
-  await expect.poll(listRoutes, POLL).toMatch(/sneak.*rejected.*10\.0\.0\.1:1 belongs to admin, which another user/s);
+  await expect.poll(listRoutes, POLL).toMatch(/sneak.*rejected.*10\.0\.0\.1:1 belongs to shop, which another user/s);
   expect(first()).toBe('blog.test=2 shop.test=1 ');
   const second = startRenderer('lb2');
   await expect.poll(second, POLL).toBeDefined();
   expect(second()).toBe(first());
 
-  // Only a service without routes changes from here on.
-  await ann('shop', 3, { routes: ['shop.test'] });
-  for (const read of [first, second]) await expect.poll(read, POLL).toBe('blog.test=2 shop.test=3 ');
-  await ann('admin', 1, { state: 'failing' });
+  // The owner's agent restarts, which makes its instance the younger one.
+  await ann('shop');
   for (const read of [first, second]) await expect.poll(read, POLL).toContain('sneak.test=1');
-  await ann('admin', 1);
-  for (const read of [first, second]) await expect.poll(read, POLL).not.toContain('sneak.test=1');
+  await ann('shop', 1, { routes: ['shop.test'] });
+  for (const read of [first, second]) await expect.poll(read, POLL).toMatch(/shop\.test=1 (?!sneak\.test=1)/);
+
+  await renderers[0]!.kill('SIGTERM');
+  rmSync(join(directory, 'lb1', 'out'));
+  const restarted = startRenderer('lb1');
+  await expect.poll(restarted, POLL).toBeDefined();
+  expect(restarted()).toBe(second());
 }, 180_000);
 
 it('a failed lookup keeps the known users, and does not hold up the render', async () => {
