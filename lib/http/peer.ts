@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 
 const LOOPBACK = /^(?:::1$|(?:::ffff:)?127\.)/;
 /** A reverse proxy on this host connects from a local address on behalf of others. */
-const FORWARDING_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'];
+const FORWARDING_HEADER = /^(?:forwarded|x-forwarded-.*|x-real-ip|via)$/;
 
 /** Recorded by the listener, because a closed TCP connection has no address either. */
 const socketRequests = new WeakSet<IncomingMessage>();
@@ -17,7 +17,7 @@ export const isSocketRequest = (request: IncomingMessage): boolean => socketRequ
 
 /** Whether a process on this host has made the request for itself. */
 export function isLocalRequest(request: IncomingMessage): boolean {
-  if (FORWARDING_HEADERS.some((name) => name in request.headers)) return false;
+  if (Object.keys(request.headers).some((name) => FORWARDING_HEADER.test(name))) return false;
   if (isSocketRequest(request)) return true;
   const { remoteAddress, localAddress } = request.socket;
   return remoteAddress !== undefined && (LOOPBACK.test(remoteAddress) || remoteAddress === localAddress);

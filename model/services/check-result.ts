@@ -41,7 +41,7 @@ export function findWorstStatus(checks: readonly Pick<CheckResult, 'status'>[]):
   return CHECK_STATUSES.findLast((candidate) => checks.some(({ status }) => status === candidate)) ?? 'passing';
 }
 
-/** For callers on other hosts, because a command may print secrets. */
+/** For the catalog and for callers on other hosts, because a command may print secrets. */
 export function hideCommandOutput(check: CheckResult): CheckResult {
   return check.type === 'script' ? { ...check, output: '' } : check;
 }

@@ -1,7 +1,7 @@
 /** The service instance type and its encoding in the `address` and `json` layouts. */
 import { InvalidRecord, invalidField, parseObject } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
-import { type CheckResult, parseCheckResults } from './check-result.ts';
+import { type CheckResult, hideCommandOutput, parseCheckResults } from './check-result.ts';
 import { type ConsulDetails, parseConsulDetails } from './consul-details.ts';
 import { isInstanceAddress } from './ip-address.ts';
 
@@ -81,7 +81,11 @@ export type InstanceName = Pick<Instance, 'name' | 'id'>;
 
 /** The field order is fixed, so that an unchanged instance causes no write. */
 export function toDocument(definition: InstanceDefinition): object {
-  const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, host, node, consul } = definition;
+  const { name, id, ip, port, protocol, state, tags, attrs, addresses, origin, node } = definition;
+  // Every application may read the catalog.
+  const hideOutput = <T extends { checks: readonly CheckResult[] }>(owner: T | undefined) =>
+    owner && { ...owner, checks: owner.checks.map(hideCommandOutput) };
+  const [host, consul] = [hideOutput(definition.host), hideOutput(definition.consul)];
   const weight = state === 'up' ? parseWeightAttribute(attrs) : 0;
   const routes = definition.routes?.length ? definition.routes : undefined;
   const fields = { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul };

@@ -67,6 +67,14 @@ function findRefusedChangeByName({ agent, sources }: AnonymousGuardDeps, name: s
   return other === undefined ? findRefusedChange(registered) : describeChange(other);
 }
 
+/** The Consul API finds an instance by its ID alone, so a namesake would intercept the calls for it. */
+function findShadowed(deps: AnonymousGuardDeps, consulId: string | undefined): string | undefined {
+  return [...deps.agent.services().values()]
+    .filter(({ id }) => id === consulId)
+    .map((service) => findRefusedChangeByName(deps, fullName(service)))
+    .find((refusal) => refusal !== undefined);
+}
+
 function buildNativeRules(deps: AnonymousGuardDeps): Rule[] {
   return [
     // An instance whose heartbeats were refused would leave, whoever has registered it.
@@ -93,7 +101,8 @@ function buildApiRules(deps: AnonymousGuardDeps): Rule[] {
         refusal ??
         (isRouted ? describeRoutedService(service.name) : undefined) ??
         findRefusedChangeByName(deps, fullName(service)) ??
-        findRefusedChange(registrations.findByAlias(service.consul?.id ?? ''))
+        findRefusedChange(registrations.findByAlias(service.consul?.id ?? '')) ??
+        findShadowed(deps, service.consul?.id)
       );
     };
   const byId: RefusalFinder = ({ req }) =>

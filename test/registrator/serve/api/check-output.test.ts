@@ -18,6 +18,8 @@ it("shows a command's output only to local callers", async () => {
   const paths = ['/services', '/services/native/n', '/v1/agent/checks', '/v1/agent/health/service/id/web'];
   for (const path of paths) await expect.poll(() => get(path), { timeout: 20_000 }).toContain('hunter2');
   await expect.poll(() => get('/v1/health/service/web'), { timeout: 20_000 }).toContain('"disk"');
+  const stored = await (await fetch(`http://${store.endpoint}/kv//catalog/web/?prefix`)).text();
+  expect([stored.includes('disk'), stored.includes('hunter2')]).toEqual([true, false]);
   for (const path of [...paths, '/v1/health/service/web', '/v1/health/state/any', '/v1/health/node/h1', '/metrics'])
     expect(await get(path, { 'x-forwarded-for': '10.0.0.8' }), path).not.toContain('hunter2');
 });

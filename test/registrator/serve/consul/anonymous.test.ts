@@ -69,6 +69,10 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
+it('cannot take the ID of an instance that it may not change', async () => {
+  await expectStatus(403, [register({ Name: 'other', ID: 'd1' })]);
+});
+
 it('declares a route only with a token', async () => {
   const Meta = { 'roster-route': 'a.test' };
   const requests = [
