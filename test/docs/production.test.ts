@@ -249,7 +249,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     const snapshot = (await hosts.run(AGENT, 'ls /var/backups/roster/*.db | tail -n 1')).trim();
     const restore = readRunbook('docs/backup.md')['Restore a cluster']!.replaceAll('http:', 'https:');
     for (const [name, address] of Object.entries(MEMBERS)) {
-      await run(`scp root@${AGENT}:${snapshot} root@${address}:${/\S+\.db/.exec(restore)![0]}`);
+      await run(`scp root@${AGENT}:${snapshot} root@${address}:${/restore (\S+)/.exec(restore)![1]}/`);
       await hosts.run(
         address,
         restore.replace('--name a', `--name ${name}`).replace(/(?<=-urls https:..)[\d.]+/, address),

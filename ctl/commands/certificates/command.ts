@@ -53,9 +53,9 @@ names, and clears the host's open order and backoff. Load balancers then drop
 their copies. The certificate is not revoked. If the host is routed and under an
 --acme-domain, the issuer orders a new one.
 
-With --account, first deactivates the account at every CA that the group uses, so
-that no copy of its key can order certificates. If a CA cannot be reached, the
-command fails and keeps the account.
+With --account, first deactivates the account at every CA that the group uses,
+so that no copy of its key can order certificates. If a CA cannot be reached,
+the command fails and keeps the account.
 
 If the key file is lost, give the load balancers a new one, and run this command
 with --unreadable and the new file. It asks before it removes anything. The load
