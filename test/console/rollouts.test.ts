@@ -281,6 +281,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
       ...API,
       ...halt,
       state: 'halted',
+      availability: 'serving',
       stamps: change.stamps,
       halt: { ...halt, revision: header!.revision },
     } as const;

@@ -93,6 +93,8 @@ export const DIFFERENCES: readonly Difference[] = [
     topic: 'Check IDs',
     reason: 'Consul takes the check from the other service; here, check IDs contain the service ID',
   },
+  { topic: 'Anonymous requests', reason: 'the cluster has no authentication here' },
+  { topic: "A script check's output", reason: 'a command may print secrets; no script runs here' },
   {
     topic: 'Check output',
     reason: 'both defer output to save writes, Consul until a random later sync',
