@@ -74,11 +74,11 @@ export default defineConfig({
       },
       // The simulators use every core, so no test that runs in real time may run beside them.
       defineSlowProject('simulation', slowTests.filter(isSimulation), { groupOrder: 1, maxWorkers: cores }),
-      // These files spend more than half of their time waiting, so two per core leave the cores some room.
+      // These files spend about half of their time waiting, so three for every two cores leave the cores some room.
       defineSlowProject(
         'slow',
         slowTests.filter((file) => !isSimulation(file)),
-        { groupOrder: 2, maxWorkers: Math.min(2 * cores, 8) },
+        { groupOrder: 2, maxWorkers: Math.min(Math.ceil(1.5 * cores), 8) },
       ),
     ],
     // A part may have only fast tests or only slow tests.
