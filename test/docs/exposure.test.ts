@@ -60,8 +60,13 @@ describe.skipIf(process.platform !== 'linux')('on a cluster with authentication'
   const PRESETS = ['agent', 'application', 'backup', 'load-balancer', 'publisher', 'renderer', 'viewer'];
   const PATHS = [
     ...new Set(rows.flatMap(({ paths }) => paths)),
-    ...['/kv/config/password', '/v2/keys/config/password', '/v1/kv/config/password', '/console/api/cluster'],
-    ...['/members/status', '/members/hashkv', '/members/confirm'],
+    '/kv/config/password',
+    '/v2/keys/config/password',
+    '/v1/kv/config/password',
+    '/console/api/cluster',
+    '/members/status',
+    '/members/hashkv',
+    '/members/confirm',
   ];
   /** Further views of what a listed path shows. */
   const DETAILS = ['/health?verbose', '/services/web/a', '/v1/agent/checks', '/v1/health/service/web', '/ready'];
