@@ -51,7 +51,7 @@ export class AddressHolders<T extends StoredInstance> {
 
   get contests(): Contest<T>[] {
     return Object.entries(this.sharedOwners).flatMap(([address, owner]) => {
-      const instances = this.#instances.get(address)!;
+      const instances = this.#instances.get(address) ?? [];
       const live = instances.filter(isLive).sort(byAge);
       const holder = live.find(({ name }) => name === owner) ?? live[0];
       if (holder === undefined) return [];
@@ -64,8 +64,12 @@ export class AddressHolders<T extends StoredInstance> {
   get sharedOwners(): Record<string, string> {
     for (const address of this.#undecided) this.#decide(address);
     this.#undecided.clear();
-    const used = [...this.#shared].filter((address) => this.#instances.has(address));
-    return Object.fromEntries(used.map((address) => [address, this.#owners.get(address)!]));
+    return Object.fromEntries(
+      [...this.#shared].flatMap((address) => {
+        const owner = this.#owners.get(address);
+        return owner !== undefined && this.#instances.has(address) ? [[address, owner]] : [];
+      }),
+    );
   }
 
   /** Replaces the instances of a service. */
@@ -86,14 +90,15 @@ export class AddressHolders<T extends StoredInstance> {
   }
 
   #decide(address: string): void {
-    const instances = this.#instances.get(address);
-    if (instances === undefined) {
+    const instances = this.#instances.get(address) ?? [];
+    const [oldest] = instances.toSorted(byAge);
+    if (oldest === undefined) {
       this.#owners.delete(address);
       this.#shared.delete(address);
       return;
     }
     const isKnown = this.#shared.has(address) || instances.some(({ name }) => name === this.#owners.get(address));
-    if (!isKnown) this.#owners.set(address, instances.toSorted(byAge)[0]!.name);
+    if (!isKnown) this.#owners.set(address, oldest.name);
     if (instances.some(({ name }) => name !== this.#owners.get(address))) this.#shared.add(address);
   }
 }
