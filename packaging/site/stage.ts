@@ -17,8 +17,8 @@ export function stageContent({ pages, files }: Content, directory: string): void
   for (const path of files) write(`public/${toFilePath(path)}`, readFile(path));
   write('public/icon.svg', readFile('console/icon.svg'));
   // Mermaid's own bundle is already split by diagram type, and bundling it again is slow.
-  for (const path of ['mermaid.esm.min.mjs', 'chunks/mermaid.esm.min']) {
-    const filter = (name: string): boolean => !name.endsWith('.map');
+  for (const path of ['mermaid.esm.min.mjs', 'chunks']) {
+    const filter = (name: string): boolean => !name.endsWith('.map') && !name.endsWith('/chunks/esm');
     cpSync(join(MERMAID, path), join(directory, 'public/mermaid', path), { recursive: true, filter });
   }
 }
