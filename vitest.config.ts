@@ -13,7 +13,7 @@ import { trackAwaits } from './test/support/runner/track-awaits.ts';
 import { byTier, readTier } from './test/support/tier.ts';
 import { TEST_TIMEOUT_MS, WAIT_TIMEOUT_MS } from './test/support/timeouts.ts';
 
-// Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
+// Tests never contact public servers, so their processes need not load these certificates.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 // The tests start thousands of Node.js processes, which would all compile the same code.

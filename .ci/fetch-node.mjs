@@ -1,8 +1,6 @@
-// usage: node .ci/fetch-node.mjs bundled|oldest
-// Downloads that version of Node.js, and prints the directory of its program.
+// Downloads the version of Node.js that the packages bundle, and prints the directory of its program.
 import { join } from 'node:path';
-import { NODE_VERSION, OLDEST_NODE_VERSION } from '../packaging/executable/node-runtime.mjs';
+import { NODE_VERSION } from '../packaging/executable/node-runtime.mjs';
 import { resolveNodeDirectory } from '../packaging/executable/parts.mjs';
 
-const version = process.argv[2] === 'oldest' ? OLDEST_NODE_VERSION : NODE_VERSION;
-process.stdout.write(`${join(resolveNodeDirectory(version, process.arch), 'bin')}\n`);
+process.stdout.write(`${join(resolveNodeDirectory(NODE_VERSION, process.arch), 'bin')}\n`);

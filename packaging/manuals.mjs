@@ -35,9 +35,7 @@ const context = new Context({ env, stdin, stdout, stderr, signal: new AbortContr
 
 async function readHelp(...words) {
   const args = [join(root, 'dist/server/main.js'), ...words, '--help'];
-  // Node.js 20 would parse these certificates on every startup.
-  const options = { env: { ...env, NODE_EXTRA_CA_CERTS: undefined } };
-  return (await promisify(execFile)(process.execPath, args, options)).stdout;
+  return (await promisify(execFile)(process.execPath, args, { env })).stdout;
 }
 
 /** Parses lines of the form `  NAME  DESCRIPTION`. A description may span several lines. */

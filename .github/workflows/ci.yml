@@ -33,7 +33,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.plan.outputs.parts) }}
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests create namespaces and run Docker and systemd. Docker's data cannot be on an overlay file system.
       options: --privileged --init --cgroupns=host --volume /tmp --tmpfs /dev/shm:exec,size=8g
     steps:
@@ -45,7 +45,7 @@ jobs:
       # Go builds etcd and consul-template. Without micromamba, the tests with Consul and Kubernetes are skipped.
       - uses: actions/setup-go@v5
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -58,7 +58,7 @@ jobs:
 
   audit:
     runs-on: ubuntu-24.04
-    container: node:20-bookworm
+    container: node:26-bookworm
     steps:
       - uses: actions/checkout@v4
       # Development dependencies count, because the build bundles them.

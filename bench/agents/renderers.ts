@@ -103,7 +103,7 @@ async function measure(
     for (let n = 0; n < WARM_UP_CHANGES; n++) await change(n);
     const cpuBefore = await readCpuSeconds(pid);
     const times: number[] = [];
-    for (const endMs = performance.now() + CHANGES_MS_MAX; times.length < changes && performance.now() < endMs; ) {
+    for (const endMs = performance.now() + CHANGES_MS_MAX; times.length < changes && performance.now() < endMs;) {
       times.push(await change(WARM_UP_CHANGES + times.length));
     }
     const cpuMs = ((await readCpuSeconds(pid)) - cpuBefore) * 1000;

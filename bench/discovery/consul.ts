@@ -79,7 +79,7 @@ async function measure(target: ConsulTarget, { readers, services, changes, secon
   };
   for (let i = 0; i < services; i++) await change();
   const read = async (name: string): Promise<void> => {
-    for (let [index, last] = ['0', -1]; !stopReading.signal.aborted; ) {
+    for (let [index, last] = ['0', -1]; !stopReading.signal.aborted;) {
       const path = `health/service/${name}?passing&index=${index}&wait=1m`;
       const response = await sendRequest(connections, target.port, 'GET', path, undefined, stopReading.signal);
       if (response === undefined) return;

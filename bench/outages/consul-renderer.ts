@@ -32,7 +32,7 @@ async function render(proxy: ReverseProxy, entries: readonly Entry[]): Promise<v
 }
 
 // Runs until the site's PID namespace is torn down.
-for (let index = 0; ; ) {
+for (let index = 0; ;) {
   try {
     const response = await fetch(`${HEALTH_QUERY_URL}&index=${index}`);
     if (!response.ok) throw new Error(await response.text());

@@ -175,7 +175,7 @@ class Fleet {
     const measure = async (label: string, from: number, expected: number) => {
       const cpu = await readCpuSeconds(this.pid);
       for (let i = 0; i < releases; i++) await this.publish('/config/other/', `version=${from + i}`);
-      for (let events = -1; events < expected; ) {
+      for (let events = -1; events < expected;) {
         events = (await this.#broadcast({})).reduce((sum, response) => sum + response.events, 0);
       }
       const cpuMsPerRelease = (((await readCpuSeconds(this.pid)) - cpu) * 1_000) / releases;

@@ -53,7 +53,7 @@ function packMessages(messages: readonly Uint8Array[]): Uint8Array<ArrayBuffer> 
 
 function* unpackMessages(bytes: Uint8Array): Generator<Uint8Array> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 4 + view.getUint32(at);
     yield bytes.subarray(at + 4, end);
     at = end;

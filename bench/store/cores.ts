@@ -64,7 +64,7 @@ async function measure(workers: number, micros: number, clients: number, seconds
   });
   const lines = createInterface({ input: server.stdout! })[Symbol.asyncIterator]();
   try {
-    const ports = JSON.parse((await lines.next()).value) as number[];
+    const ports = JSON.parse((await lines.next()).value!) as number[];
     const connections = Math.min(clients, CONNECTIONS_MAX);
     const load = await Load.open({ ports, clients, connections, kinds: [randomPuts] });
     try {
@@ -91,7 +91,7 @@ async function measure(workers: number, micros: number, clients: number, seconds
 /** Returns the main thread's busy time since the previous call, in milliseconds. */
 async function readBusyMs(server: ChildProcess, lines: AsyncIterator<string>): Promise<number> {
   server.stdin!.write('\n');
-  return Number((await lines.next()).value);
+  return Number((await lines.next()).value!);
 }
 
 function printResults(workers: number, runs: readonly Measurement[]): void {

@@ -2,18 +2,12 @@
  * Preloaded into the Roster process with `node --import`. Measures event loop delay at 1 ms resolution between the
  * parent process's "begin" and "end" messages. Adds no overhead at other times.
  */
-import {
-  constants,
-  monitorEventLoopDelay,
-  type NodeGCPerformanceDetail,
-  type PerformanceEntry,
-  PerformanceObserver,
-} from 'node:perf_hooks';
+import { constants, monitorEventLoopDelay, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 
 const RESOLUTION_MS = 1;
 
 /** The entries that an observer of 'gc' receives. */
-type GcEntry = PerformanceEntry & { readonly detail: NodeGCPerformanceDetail };
+type GcEntry = PerformanceEntry & { readonly detail: { readonly kind: number } };
 
 /** Timer lateness in milliseconds, which equals the duration of the preceding event loop iteration. */
 export interface LoopDelay {

@@ -158,9 +158,7 @@ async function* readMessages(
   token: string | undefined,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Message, void> {
-  const { WebSocket } = globalThis as unknown as { WebSocket?: SocketClass };
-  if (WebSocket === undefined)
-    throw new StoreError('refused', 'watches require WebSocket support (Node.js 22 or later)');
+  const { WebSocket } = globalThis as unknown as { WebSocket: SocketClass };
   const socket = new WebSocket(url, token === undefined ? [] : ['Bearer', token]);
   const buffered: Message[] = [];
   let isOpen = true;

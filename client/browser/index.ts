@@ -170,7 +170,7 @@ export class BrowserClient {
   async *history(key: string, options: HistoryOptions = {}): AsyncGenerator<PastChange, void> {
     checkHistoryOptions('history', options);
     const { prefix = false, signal } = options;
-    for (let cursor: string | undefined = ''; cursor !== undefined; ) {
+    for (let cursor: string | undefined = ''; cursor !== undefined;) {
       const query: string = `?history${prefix ? '&prefix' : ''}${cursor === '' ? '' : `&cursor=${cursor}`}`;
       const response = await this.#transport.send(this.#transport.buildUrl(key, query), signal ? { signal } : {});
       const page = (await response!.json()) as { changes: readonly (WireKeyValue & PastChange)[]; next?: string };
@@ -216,7 +216,7 @@ export class BrowserClient {
   async *#fetchPages(prefix: string, options: EntryOptions, atRevision?: number): AsyncGenerator<WatchSnapshot, void> {
     const { signal } = options;
     const start = atRevision === undefined ? buildHistoryQuery({ at: options.at }) : `&rev=${atRevision}`;
-    for (let cursor: string | undefined = ''; cursor !== undefined; ) {
+    for (let cursor: string | undefined = ''; cursor !== undefined;) {
       // The cursor encodes the revision.
       const position: string = cursor === '' ? start : `&cursor=${encodeURIComponent(cursor)}`;
       const url = this.#transport.buildUrl(

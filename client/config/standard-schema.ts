@@ -11,8 +11,7 @@ export interface StandardSchema<Output = unknown> {
 
 /** Either the validated value or the reasons why validation failed. */
 export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** One reason why a value failed validation. */
 export interface SchemaIssue {

@@ -64,7 +64,7 @@ async function readAllChanges(
   // For a single existing key, the replay can stop at its last modification.
   const end = (range.range_end === '' && current.kvs[0]?.mod_revision) || last;
   const start = Math.max(minRevision, 1);
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const found = end < from ? [] : await collectEvents(client, range, { from, end, last }, callOptions);
     if (typeof found !== 'number') return from > start ? [...(await readCompactedKeys(from)), ...found] : found;
     from = found;

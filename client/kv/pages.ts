@@ -42,7 +42,7 @@ export async function* readPages(
 ): AsyncGenerator<RangePage, void, void> {
   let limit = pageSize ?? ADAPTIVE_PAGING.firstPairs;
   let limitMax = ADAPTIVE_PAGING.pairsMax;
-  for (let from = key; ; ) {
+  for (let from = key; ;) {
     const page = await client
       .range({ key: from, range_end, limit, revision, keys_only: keysOnly }, callOptions)
       .catch((error: unknown) => {

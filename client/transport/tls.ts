@@ -3,7 +3,7 @@
  * by one of the given CAs or, by default, a system CA.
  */
 
-import nodeTls, { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
+import { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { buildTlsOptions, checkPem, type Pem } from '../../lib/tls/pem.ts';
 import { buildServerNameOptions } from '../../lib/tls/server-name.ts';
@@ -19,16 +19,6 @@ export interface ManagedTlsOptions extends TlsOptions {
   readonly unknownCaRemedy?: string;
 }
 
-/**
- * With older OpenSSL versions, a handshake that starts with P-256 costs both sides less than half as much, which
- * determines how quickly a fleet reconnects. From 3.5 on, the default is a post-quantum group and is left unchanged.
- */
-function chooseKeyExchange(): string {
-  if (nodeTls.DEFAULT_ECDH_CURVE !== 'auto' || !/^3\.[0-4]\./.test(process.versions.openssl))
-    return nodeTls.DEFAULT_ECDH_CURVE;
-  return 'P-256:X25519:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096:ffdhe6144:ffdhe8192';
-}
-
 const contexts = new WeakMap<TlsOptions, { readonly pem: Pem; readonly context: SecureContext }>();
 
 /**
@@ -39,7 +29,7 @@ export function loadSecureContext(tls: TlsOptions, pem = buildTlsOptions(tls)): 
   const cached = contexts.get(tls);
   if (cached !== undefined && isDeepStrictEqual(cached.pem, pem)) return cached.context;
   checkPem(pem);
-  const context = createSecureContext({ ...pem, ecdhCurve: chooseKeyExchange() });
+  const context = createSecureContext(pem);
   contexts.set(tls, { pem, context });
   return context;
 }

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import type { RedisOptions } from 'ioredis';
+import { RESP2 } from '../../lib/net/redis.ts';
 import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
 import { createCatalogFileStorage } from '../../client/catalog/catalog-storage.ts';
 import { readPasswordFile } from '../../client/credentials/credential-files.ts';
@@ -216,8 +217,9 @@ async function openRedis(
     const secret = node.password ?? (ownsCredentials ? resolveSecret(password) : undefined);
     return new Redis({
       ...node,
+      ...RESP2,
       ...(secret !== undefined && { password: secret }),
-      ...(node.tls && { tls: { ...node.tls, ...buildTlsOptions(pem) } }),
+      ...(typeof node.tls === 'object' && { tls: { ...node.tls, ...buildTlsOptions(pem) } }),
     });
   };
   const options = { nodes: parsed, separator, connect };

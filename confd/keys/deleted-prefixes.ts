@@ -105,7 +105,7 @@ export class DeletedPrefixes {
 
   async run(stopped: AbortSignal): Promise<void> {
     const { client, tracker, watching } = this.#host;
-    for (let lists: DeletionLookupResult['lists'] = []; !stopped.aborted; ) {
+    for (let lists: DeletionLookupResult['lists'] = []; !stopped.aborted;) {
       const signal = AbortSignal.any([stopped, this.#idle.signal]);
       await waitForChange(client, watching ? lists : [], { signal, tracker, source: this });
       this.#idle = new AbortController();

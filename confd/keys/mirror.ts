@@ -280,7 +280,7 @@ export class Mirror implements KeySource {
     signal: AbortSignal,
     use: (tree: KeyTree, revision: number) => T,
   ): Promise<T> {
-    for (let fences = 0; ; ) {
+    for (let fences = 0; ;) {
       signal.throwIfAborted();
       const revision = this.revisionOf(scopes);
       if (revision !== undefined) return use(this.tree, revision);
@@ -307,7 +307,7 @@ export class Mirror implements KeySource {
   }
 
   async #catchUp(revision: number, signal: AbortSignal): Promise<void> {
-    for (let fences = 0; ; ) {
+    for (let fences = 0; ;) {
       signal.throwIfAborted();
       const behind = this.#ranges.filter((range) => range.frontier < revision);
       if (behind.length === 0) return;

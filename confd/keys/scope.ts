@@ -103,7 +103,7 @@ function isInsideAny(scope: string, others: ReadonlySet<string>): boolean {
 export function findRangesForScope<T extends ScopeRange>(ranges: readonly T[], scope: string): T[] {
   const { start, end } = scopeToRange(scope);
   let first = 0;
-  for (let last = ranges.length; first < last; ) {
+  for (let last = ranges.length; first < last;) {
     const middle = (first + last) >>> 1;
     if (ranges[middle]!.end <= start) first = middle + 1;
     else last = middle;

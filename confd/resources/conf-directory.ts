@@ -186,8 +186,8 @@ export async function watchDirectories(
   const open = async (): Promise<FSWatcher> => {
     const watcher = watch([...directories, ...files], {
       ignoreInitial: true,
-      usePolling: usePolling,
-      interval: POLL_INTERVAL_MS,
+      usePolling,
+      pollingInterval: POLL_INTERVAL_MS,
       awaitWriteFinish: { stabilityThreshold: SETTLE_MS, pollInterval: SETTLE_MS / 3 },
     });
     watcher.on('all', (_event, path) => {
@@ -215,7 +215,7 @@ export async function watchDirectories(
   };
   let current: Promise<FSWatcher> = Promise.resolve().then(open);
   // The watcher may be replaced while it starts.
-  for (let awaited: typeof current | undefined; awaited !== current; ) {
+  for (let awaited: typeof current | undefined; awaited !== current;) {
     awaited = current;
     await awaited;
   }

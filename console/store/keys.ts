@@ -77,7 +77,7 @@ export async function readAll(
 ): Promise<Range> {
   const pairs: Pair[] = [];
   let revision = wanted;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const last = pairs.at(-1);
     const from = last === undefined ? {} : { key: btoa(`${last.key}\0`) };
     const paging = { limit: String(limit), revision: String(revision), serializable: local === true };

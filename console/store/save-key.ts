@@ -5,8 +5,7 @@ import { rpc } from './session.ts';
 
 /** On a conflict, `current` holds the key's latest state, or undefined if the key was deleted. */
 export type SaveResult =
-  | { readonly ok: true; readonly revision: number }
-  | { readonly ok: false; readonly current: Pair | undefined };
+  { readonly ok: true; readonly revision: number } | { readonly ok: false; readonly current: Pair | undefined };
 
 /**
  * Writes `value` only if the key is still at `modRevision` (0 means that the key must not exist). Preserves the key's

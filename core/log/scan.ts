@@ -148,7 +148,7 @@ export function* scanRemainder(
   const wordsEnd = bytes.length - (bytes.length % FRAME_ALIGNMENT_BYTES);
   let zero = bytes.subarray(Math.max(from, wordsEnd)).every((byte) => byte === 0);
   let used = false;
-  for (let at = from, sliceEnd = at; at < wordsEnd; ) {
+  for (let at = from, sliceEnd = at; at < wordsEnd;) {
     if (at >= sliceEnd) {
       if (at > from) yield 0;
       const slice = Math.floor(at / SCAN_SLICE_BYTES);

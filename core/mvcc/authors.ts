@@ -105,7 +105,7 @@ export class Authors {
     // Timestamps are almost always ascending. With clock skew between leaders, several revisions may match; the search
     // returns any one of them.
     let low = this.#seekBlock(toBlockNumber(from));
-    for (let high = toBlockNumber(to); low !== undefined && low.number < high; ) {
+    for (let high = toBlockNumber(to); low !== undefined && low.number < high;) {
       const half = Math.ceil((low.number + high) / 2);
       const middle = this.#seekBlock(half);
       if (middle === undefined || middle.number > high || middle.findLastAtOrBefore(timeMs) === undefined)
@@ -134,7 +134,7 @@ export class Authors {
   /** Computes the total row size at startup, in slices. Yields the number of rows read so far. */
   *restore(): Generator<number, void> {
     let rows = 0;
-    for (let from: ByteString | undefined = PREFIX; from !== undefined; ) {
+    for (let from: ByteString | undefined = PREFIX; from !== undefined;) {
       let left = RESTORE_SLICE_ROWS;
       const begin: ByteString = from;
       from = undefined;

@@ -54,7 +54,7 @@ export class ProcessingTurn implements TurnWork {
     if (raft.role === 'leader') proposer.flush();
     else leader.flush();
     followerRequests.flush();
-    for (let applied = false; !applied && !life.isHalted && raft.hasReady(); ) applied = this.#processReady();
+    for (let applied = false; !applied && !life.isHalted && raft.hasReady();) applied = this.#processReady();
     if (!life.isHalted) reads.onApplied(nodeDeps.machine.appliedIndex);
   }
 

@@ -60,7 +60,7 @@ export function getEventRevision(event: Event): number {
 export function findRevisionBatchEnd(events: readonly Event[], start: number, bytesMax: number): number {
   let bytes = ENVELOPE_BYTES;
   let end = start;
-  for (let i = start; i < events.length; ) {
+  for (let i = start; i < events.length;) {
     const revision = getEventRevision(events[i]!);
     let next = i;
     for (; next < events.length && getEventRevision(events[next]!) === revision; next++)

@@ -205,7 +205,7 @@ export class WatchStream implements WatcherStream {
     const { due } = this;
     const { responseBytesMax } = this.#hub.limits;
     const canSendCopies = this.#sink.sendCopies !== undefined;
-    for (let i = 0; i < due.length; ) {
+    for (let i = 0; i < due.length;) {
       const watcher = due[i]!;
       const list = watcher.pendingEvents;
       if (list === undefined) i++;
@@ -319,7 +319,7 @@ export class WatchStream implements WatcherStream {
   /** Splits events that are too large for one response across several, until the sink blocks. */
   #deliverInParts(watcher: Watcher, events: Event[], revision: number, onUnsent: UnsentCallback): void {
     const bytesMax = this.#hub.limits.responseBytesMax;
-    for (let start = 0; start < events.length; ) {
+    for (let start = 0; start < events.length;) {
       if (this.#blocked) {
         onUnsent(watcher, getEventRevision(events[start]!));
         return;

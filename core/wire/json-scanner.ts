@@ -22,7 +22,7 @@ export function skipSpace(text: string, offset: number): number {
 export function scanValue(text: string, offset: number): number {
   /** Stack of open containers: true for an object, false for an array. */
   const open: boolean[] = [];
-  for (let expected: 'value' | 'key' | 'first value' | 'first key' = 'value'; ; ) {
+  for (let expected: 'value' | 'key' | 'first value' | 'first key' = 'value'; ;) {
     offset = skipSpace(text, offset);
     const c = text[offset];
     const closes = (expected === 'first value' && c === ']') || (expected === 'first key' && c === '}');
@@ -69,7 +69,7 @@ export function scanScalar(text: string, offset: number): number {
 }
 
 function scanString(text: string, offset: number): number {
-  for (offset++; ; ) {
+  for (offset++; ;) {
     offset = skipPattern(STRING_BODY, text, offset);
     if (text[offset] === '"') return offset + 1;
     if (text[offset] !== '\\') throw unexpectedCharError(text, offset, 'in string literal');

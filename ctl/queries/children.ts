@@ -29,7 +29,7 @@ export async function* listChildren(context: Context, query: ChildQuery): AsyncG
   const prefix = ensureTrailingSeparator(query);
   const { key, range_end } = prefixRange(Buffer.from(prefix, 'latin1'));
   let { revision } = query;
-  for (let from = key; ; ) {
+  for (let from = key; ;) {
     const page = await context.client.range(
       { key: from, range_end, limit: 1, keys_only: true, revision },
       context.call,

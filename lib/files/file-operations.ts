@@ -33,7 +33,7 @@ export const fsync = promisify(fs.fsync);
 
 function readFile(file: string | number): Promise<Buffer> {
   if (typeof file === 'string') return fs.promises.readFile(file);
-  // Given a descriptor, fs.readFile in Node.js 20 ignores read errors.
+  // Given a descriptor, fs.readFile ignores read errors.
   return buffer(fs.createReadStream('', { fd: file, autoClose: false }));
 }
 

@@ -10,7 +10,7 @@ export function readSmallFileSync(path: string): Buffer {
   const descriptor = openSync(path, 'r');
   try {
     const chunks: Buffer[] = [];
-    for (let total = 0; total <= SMALL_FILE_BYTES_MAX; ) {
+    for (let total = 0; total <= SMALL_FILE_BYTES_MAX;) {
       const chunk = Buffer.alloc(CHUNK_BYTES);
       const length = readSync(descriptor, chunk);
       if (length === 0) return Buffer.concat(chunks);

@@ -27,7 +27,7 @@ function escapeJs(text: ByteString): ByteString {
   );
   if (!/[\x80-\xff]/.test(ascii)) return ascii;
   let out = '';
-  for (let offset = 0; offset < ascii.length; ) {
+  for (let offset = 0; offset < ascii.length;) {
     const { code, width } = runeAt(ascii, offset);
     out += isPrintable(code) || code < 0x80 ? ascii.slice(offset, offset + width) : unicodeEscape(code);
     offset += width;

@@ -63,7 +63,7 @@ export function unquoteString(literal: ByteString): ByteString | undefined {
   if (literal[0] === '`') return inner.replaceAll('\r', '');
   if (!/[\\\x80-\xff]/.test(inner)) return inner;
   let out = '';
-  for (let offset = 0; offset < inner.length; ) {
+  for (let offset = 0; offset < inner.length;) {
     const char = unquoteChar(inner, offset, '"');
     if (char === undefined) return undefined;
     out += char.byte ? String.fromCharCode(char.code) : encodeRune(char.code);

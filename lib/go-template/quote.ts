@@ -29,7 +29,7 @@ function escapeRune(code: number, quote: string, asciiOnly: boolean): ByteString
 /** Wraps a string in double quotes. Invalid UTF-8 bytes become escapes such as `\xff`. */
 export function quoteString(text: ByteString, asciiOnly = false): ByteString {
   let out = '"';
-  for (let offset = 0; offset < text.length; ) {
+  for (let offset = 0; offset < text.length;) {
     const rune = runeAt(text, offset);
     out += isInvalid(rune) ? `\\x${toHex(text.charCodeAt(offset), 2)}` : escapeRune(rune.code, '"', asciiOnly);
     offset += rune.width;
@@ -45,7 +45,7 @@ export function quoteRune(code: number, asciiOnly = false): ByteString {
 
 /** Returns whether the text can be written as a raw string. */
 export function canBackquote(text: ByteString): boolean {
-  for (let offset = 0; offset < text.length; ) {
+  for (let offset = 0; offset < text.length;) {
     const rune = runeAt(text, offset);
     if (isInvalid(rune) || rune.code === 0xfeff || rune.code === 0x60 || rune.code === 0x7f) return false;
     if (rune.code < 0x20 && rune.code !== 9) return false;

@@ -14,7 +14,7 @@ export function bytesToText(bytes: Uint8Array): string {
   if (!text.includes('\ufffd') || Buffer.from(text).equals(asBuffer(bytes))) return text;
   const raw = toByteString(bytes);
   let out = '';
-  for (let at = 0; at < raw.length; ) {
+  for (let at = 0; at < raw.length;) {
     const rune = runeAt(raw, at);
     out += String.fromCodePoint(isInvalid(rune) ? 0xdc00 + raw.charCodeAt(at) : rune.code);
     at += rune.width;

@@ -65,7 +65,7 @@ function parseClass(chars: readonly string[], from: number, pattern: string): { 
 function tokenize(pattern: string): Token[] {
   const chars = [...pattern];
   const tokens: Token[] = [];
-  for (let at = 0; at < chars.length; ) {
+  for (let at = 0; at < chars.length;) {
     const char = chars[at++]!;
     if (char === '*') {
       if (tokens.at(-1)?.kind !== 'star') tokens.push({ kind: 'star' });
@@ -130,7 +130,7 @@ function matchChunks(chunks: readonly Chunk[], text: string): boolean {
     if (star && steps.length === 0) return !text.includes('/', position);
     let end = matchSteps(steps, text, position);
     let found = end >= 0 && (!last || end === text.length);
-    for (let at = position; star && !found && at < text.length && text[at] !== '/'; ) {
+    for (let at = position; star && !found && at < text.length && text[at] !== '/';) {
       at += measureCodePoint(text, at);
       end = matchSteps(steps, text, at);
       found = end >= 0 && (!last || end === text.length);

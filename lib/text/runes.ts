@@ -72,7 +72,7 @@ export function truncateRunes(text: ByteString, count: number): ByteString {
 /** Returns one string per rune. Bytes that are not UTF-8 stay unchanged. */
 export function splitRunes(text: ByteString): ByteString[] {
   const pieces: ByteString[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const { width } = runeAt(text, at);
     pieces.push(text.slice(at, at + width));
     at += width;
@@ -111,7 +111,7 @@ function toLowerRune(code: number): number {
 
 function mapRunes(text: ByteString, map: (code: number) => number): ByteString {
   let out = '';
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const { code, width } = runeAt(text, at);
     out += encodeRune(map(code));
     at += width;

@@ -64,7 +64,7 @@ export const isNull = <V>({ marker, size }: Directory<V>): boolean => marker ===
 export function listValues<V>(node: TreeNode<V> | undefined): V[] {
   const values: V[] = [];
   // Iterative, because a key can be nested too deeply for recursion.
-  for (const pending = [node]; pending.length > 0; ) {
+  for (const pending = [node]; pending.length > 0;) {
     const next = pending.pop();
     if (isDirectory(next)) for (const child of next.values()) pending.push(child);
     else if (next !== undefined) values.push(next);

@@ -107,7 +107,7 @@ function* quote(before: string, text: string, escapeChunk: (text: string) => str
 }
 
 function* escapeInChunks(text: string, escapeChunk: (text: string) => string): TextChunks {
-  for (let start = 0; start < text.length; ) {
+  for (let start = 0; start < text.length;) {
     let end = start + CHUNK_CHARS;
     // Keeps a surrogate pair together.
     if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end++;

@@ -6,8 +6,7 @@ import { digestInstances } from '../services/list-digest.ts';
 const NOT_RENDERED = 'the file has not been rendered yet';
 
 export type RenderedState =
-  | { readonly state: 'unused' | 'applied' }
-  | { readonly state: 'pending' | 'failed'; readonly reason: string };
+  { readonly state: 'unused' | 'applied' } | { readonly state: 'pending' | 'failed'; readonly reason: string };
 
 /**
  * `records` are the service's valid records in both layouts, before merging. A held instance that is still in the file

@@ -158,7 +158,7 @@ export class ReleaseReader {
   async listRewrites({ creation, modRevision, version }: StoredRelease): Promise<Rewrites> {
     const { key } = creation;
     const writes: RecordWrite[] = [];
-    for (let revision = modRevision; revision !== creation.modRevision; ) {
+    for (let revision = modRevision; revision !== creation.modRevision;) {
       writes.push({ key, modRevision: revision });
       if (writes.length === version - 1) break;
       const earlier =

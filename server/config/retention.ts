@@ -5,8 +5,7 @@ import { parseSignedDuration } from '../../lib/flags/values.ts';
 const HOUR_MS = 3_600_000;
 
 export type Retention =
-  | { readonly mode: 'periodic'; readonly periodMs: number }
-  | { readonly mode: 'revision'; readonly revisions: number };
+  { readonly mode: 'periodic'; readonly periodMs: number } | { readonly mode: 'revision'; readonly revisions: number };
 
 /**
  * Returns undefined if all history is retained. A bare number means hours or revisions, depending on the mode. Throws

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { encodeCallHeaders, GrpcConnection } from '../../bench/support/grpc-connection.ts';
 import { MessageSplitter } from '../../bench/support/grpc-sinks.ts';
@@ -76,9 +76,9 @@ describe('load generator gRPC client', () => {
 });
 
 describe('stream messages', () => {
-  it('are reassembled in order regardless of how the bytes are split', () => {
+  it('are reassembled in order regardless of how the bytes are split', async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1 }), (sent, cuts) => {
         const wire = Buffer.concat(
           sent.flatMap((message) => {
@@ -102,9 +102,9 @@ describe('stream messages', () => {
     );
   });
 
-  it('yield the same fields from the scanner as from the codec', () => {
+  it('yield the same fields from the scanner as from the codec', async () => {
     const ids = fc.integer({ min: 0, max: 2 ** 31 });
-    fc.assert(
+    await fc.assert(
       fc.property(ids, fc.boolean(), fc.boolean(), fc.nat(5), ids, (id, created, canceled, events, revision) => {
         const event = {
           ...createDefaultMessage(m.Event),

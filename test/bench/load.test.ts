@@ -14,7 +14,7 @@ afterEach(() => {
 async function serve(onCall: (stream: ServerHttp2Stream) => void): Promise<number> {
   const started = createServer();
   server = started;
-  started.on('stream', (stream) => {
+  started.on('stream', (stream: ServerHttp2Stream) => {
     stream.on('error', () => {});
     stream.resume().once('end', () => onCall(stream));
   });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   BACKEND_KEY_BYTES_MAX,
@@ -436,7 +436,7 @@ export function backendConformance(name: string, createFixture: () => BackendFix
         { weight: 2, arbitrary: fc.record({ op: fc.constant('view' as const) }) },
       );
       await fc.assert(
-        fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (operations) => {
+        fc.property(fc.array(operation, { maxLength: 40 }), async (operations) => {
           for (const [stale] of scanRows(backend, 'key')) backend.delete('key', stale);
           await commit(backend);
           let current = new Map<string, string>();

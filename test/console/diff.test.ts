@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { computeDiff, mergeThreeWay } from '../../console/components/diff.ts';
 
@@ -12,8 +12,8 @@ const texts = fc
   .chain((lines) => fc.constantFrom('', 'a', 'end').map((end) => lines.join('') + end));
 const splitLines = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
 
-it('difference() numbers lines correctly, even when unchanged lines are collapsed', () => {
-  fc.assert(
+it('difference() numbers lines correctly, even when unchanged lines are collapsed', async () => {
+  await fc.assert(
     fc.property(texts, texts, (before, after) => {
       const { lines, added, removed } = computeDiff(before, after)!;
       const [oldLines, newLines] = [splitLines(before), splitLines(after)];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { formatExportFile, parseExportFile } from '../../console/store/export-file.ts';
 import { toByteString } from '../../core/util/bytes.ts';
@@ -18,8 +18,8 @@ const createPair = (key: Uint8Array, value: Uint8Array) => ({
   version: 1,
 });
 
-it('console exports match rosterctl exports and round-trip unchanged', () => {
-  fc.assert(
+it('console exports match rosterctl exports and round-trip unchanged', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(bytes, bytes), { maxLength: 5 }), (entries) => {
       const pairs = entries.map(([key, value]) => createPair(key, value));
       const file = formatExportFile('', pairs);

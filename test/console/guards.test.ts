@@ -171,8 +171,9 @@ describe('console pages', () => {
     });
     expect(await fetchHeaders('gzip')).toMatchObject({ 'content-encoding': 'gzip' });
     expect(await fetchHeaders('identity')).not.toHaveProperty('content-encoding');
-    for (const path of ['.inputs', '../package.json', '%2e%2e/package.json', 'assets/']) {
+    for (const path of ['.inputs', '../package.json', 'assets/']) {
       expect([path, (await send(member.url, `/console/${path}`)).status]).toEqual([path, 404]);
     }
+    expect((await send(member.url, '/console/%2e%2e/package.json')).status).toBe(400);
   });
 });

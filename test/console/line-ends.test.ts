@@ -1,6 +1,6 @@
 import { history, insertNewlineAndIndent, undo } from '@codemirror/commands';
 import { EditorState, type StateCommand, type Transaction } from '@codemirror/state';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { detectLineEnding, lineEnds } from '../../console/components/line-ends.ts';
 
@@ -40,8 +40,8 @@ const texts = fc
   .map((all) => all.join(''));
 
 describe('the editor', () => {
-  it('preserves every byte of any text and changes only what is typed', () => {
-    fc.assert(
+  it('preserves every byte of any text and changes only what is typed', async () => {
+    await fc.assert(
       fc.property(texts, fc.nat(), (text, position) => {
         const editor = new TestEditor(text, position % (text.length + 1));
         expect(editor.text).toBe(text);

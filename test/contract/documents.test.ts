@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse as parseProperties, stringify as toProperties } from 'dot-properties';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stringify as toToml } from 'smol-toml';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse as parseYaml, stringify as toYaml } from 'yaml';
@@ -90,7 +90,7 @@ describe('a generated document', () => {
     ['toml', toToml, typed],
   ])('round-trips through %s', (suffix, write: (data: unknown) => string, scalar) =>
     fc.assert(
-      fc.asyncProperty(documents(scalar), async (data) => {
+      fc.property(documents(scalar), async (data) => {
         const app = `app${appCount++}`;
         await apply(app, suffix, write(data));
         const expected = JSON.parse(
@@ -105,7 +105,7 @@ describe('a generated document', () => {
 
   it('round-trips through properties or is rejected', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.dictionary(
           text.filter((name) => name !== ''),
           text,
@@ -128,7 +128,7 @@ describe('a generated document', () => {
 
   it('round-trips through .env, including when sourced by a shell', () =>
     fc.assert(
-      fc.asyncProperty(text, text, async (A, B_1) => {
+      fc.property(text, text, async (A, B_1) => {
         const app = `app${appCount++}`;
         await apply(app, 'env', `A=${JSON.stringify(A)}\nexport B_1=${JSON.stringify(B_1)}`);
         for (const found of [...(await readTrees(app)), ...(await readFlat(app))]) expect(found).toEqual({ A, B_1 });

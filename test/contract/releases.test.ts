@@ -1,6 +1,5 @@
 /** A shared table of stored release records, with the result that every reader must derive from them. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { WebSocket } from 'ws';
 import { connect } from '../../client/index.ts';
 import { runConfd } from '../../confd/cli/cli.ts';
 import type { Subscriber } from '../../model/releases/subscribers.ts';
@@ -300,8 +299,6 @@ describe('release records', () => {
       cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie;
       return response;
     });
-    // Node.js 20 has no global WebSocket. The test reads only initial lists, so no socket is opened.
-    vi.stubGlobal('WebSocket', WebSocket);
     await (await importModule('store/session')).loadSession();
   });
   afterAll(async () => {

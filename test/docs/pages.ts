@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import { freePort } from '../support/ports.ts';
-import { MEMBER_NODE_FLAGS, rosterctlMain, rosterMain } from '../support/roster.ts';
+import { rosterctlMain, rosterMain } from '../support/roster.ts';
 import { TEST_TIMEOUT_MS } from '../support/timeouts.ts';
 
 const PACKAGE_ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -277,7 +277,7 @@ async function installPackage(dir: string): Promise<void> {
   await mkdir(join(dir, 'work', 'node_modules'), { recursive: true });
   await symlink(PACKAGE_ROOT, join(dir, 'work', 'node_modules', 'rosterd'));
   for (const [name, args] of [
-    ['roster', [...MEMBER_NODE_FLAGS, rosterMain]],
+    ['roster', [rosterMain]],
     ['rosterctl', [rosterctlMain]],
   ] as const) {
     const file = join(dir, 'bin', name);

@@ -8,7 +8,7 @@ import { RosterError } from '../../core/errors.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { requireNamespaces, SmallDisk } from '../support/namespaces.ts';
 import { freePort } from '../support/ports.ts';
-import { MEMBER_NODE_FLAGS, rosterMain } from '../support/roster.ts';
+import { rosterMain } from '../support/roster.ts';
 import { SOAK_ONLY } from '../support/tier.ts';
 
 const TIMEOUT_MS = 120_000;
@@ -55,15 +55,7 @@ class Member {
       '--listen-peer-urls',
       'http://127.0.0.1:0',
     ];
-    this.#command = [
-      ...smallDisk.enterCommand,
-      process.execPath,
-      ...MEMBER_NODE_FLAGS,
-      rosterMain,
-      'serve',
-      ...urls,
-      ...flags,
-    ];
+    this.#command = [...smallDisk.enterCommand, process.execPath, rosterMain, 'serve', ...urls, ...flags];
   }
 
   async start(): Promise<void> {

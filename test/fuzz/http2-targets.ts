@@ -161,7 +161,7 @@ async function fuzzConnection(
     const start = Buffer.concat([CLIENT_PREFACE, settings([])]);
     const tail = generateFrames(gen, new HpackEncoder(), call);
     const bytes = Buffer.concat([gen.oneIn(20) ? gen.mutate(start) : start, gen.oneIn(3) ? gen.mutate(tail) : tail]);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const size = 1 + gen.int(200);
       client.socket.push(Buffer.from(bytes.subarray(at, at + size)));
       at += size;

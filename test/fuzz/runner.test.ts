@@ -34,7 +34,7 @@ describe('the fuzz runner', () => {
     const slow = await fuzz(
       createTarget(() => {
         const { user, system } = process.cpuUsage();
-        for (let used = 0; used < 300_000; ) {
+        for (let used = 0; used < 300_000;) {
           const now = process.cpuUsage();
           used = now.user + now.system - user - system;
         }

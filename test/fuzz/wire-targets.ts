@@ -129,7 +129,7 @@ function checkJsonSequence(gen: InputGenerator, text: string): void {
     const found: string[] = [];
     const parser = new JsonStreamSplitter(SEQUENCE_BYTES_MAX);
     ignoreRosterError(() => {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const size = nextSize();
         for (const item of parser.push(bytes.subarray(at, at + size))) found.push(item);
         at += size;

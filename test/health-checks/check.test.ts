@@ -2,7 +2,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import * as grpc from '@grpc/grpc-js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CHECK_DEFAULTS, type Check, CheckWarning, HealthTracker } from '../../health-checks/check.ts';
 import { type CheckDefinition, makeCheck } from '../../health-checks/definition.ts';
@@ -33,8 +33,8 @@ const runProbe = (definition: CheckDefinition, port = 80, timeoutMs = 5_000): Pr
   createCheck(definition, port).probe.run(timeoutMs);
 
 describe('HealthTracker', () => {
-  it('agrees with a simple model of rise and fall', () => {
-    fc.assert(
+  it('agrees with a simple model of rise and fall', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 4 }),
         fc.integer({ min: 1, max: 4 }),

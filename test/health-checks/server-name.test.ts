@@ -22,7 +22,7 @@ describe.skipIf(!hasOpenssl)('an IP address as tls_server_name', () => {
     ['HTTP', { http: '/' }],
     ['gRPC', { grpc: true }],
   ])('%s: is verified in the certificate, and is not sent as SNI', async ([, definition]) => {
-    // Checks use the system's CAs, which Node.js 20 cannot change at run time.
+    // Checks use the system's CAs.
     const { createSecureContext } = tls;
     const spy = vi
       .spyOn(tls, 'createSecureContext')

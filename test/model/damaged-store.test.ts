@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { openTab, startChromium } from '../console/chromium.ts';
@@ -78,7 +78,9 @@ beforeAll(async () => {
     // Reports and instances are cheap to read.
     const count = RELEASE_KINDS.includes(kind as never) ? MUTATIONS : 4 * MUTATIONS;
     await Promise.all(
-      fc.sample(arbitraryMutation(kind as RecordKind), count).map((value, i) => client.put(formatKey(i), value)),
+      (await fc.sample(arbitraryMutation(kind as RecordKind), { numRuns: count })).map((value, i) =>
+        client.put(formatKey(i), value),
+      ),
     );
   }
   await putCanary('/config/good/');
@@ -107,7 +109,9 @@ it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
   await expect.poll(() => agent.log).toContain('invalid service record skipped');
 
   // Deliver the same kinds of mutations through the watch.
-  const live = fc.sample(fc.oneof(arbitraryMutation('address'), arbitraryMutation('instance')), 4 * MUTATIONS);
+  const live = await fc.sample(fc.oneof(arbitraryMutation('address'), arbitraryMutation('instance')), {
+    numRuns: 4 * MUTATIONS,
+  });
   await Promise.all(live.map((value, i) => client.put(`/catalog/shop/live-${i}`, value)));
   await put('/catalog/shop/last', { ip: '127.0.0.10', port: 81 });
   await expect.poll(() => get('/v1/health/service/shop?passing')).toContain('127.0.0.10');

@@ -1,5 +1,5 @@
 /** Valid records of every kind, and seeded mutations of them. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const TIMESTAMP = '2026-01-02T03:04:05.000Z';
 const RELEASE_REPORT = { runs: { '/config/good/': 1 }, refuses: { '/config/good/': { release: 2, why: 'no' } } };

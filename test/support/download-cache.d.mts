@@ -1,1 +1,3 @@
-export const DOWNLOADS: Readonly<Record<'npm' | 'imageCache' | 'buildCache' | 'debianRoot' | 'exampleRoot', string>>;
+export const DOWNLOADS: Readonly<
+  Record<'npm' | 'imageCache' | 'buildCache' | 'releasedPackages' | 'debianRoot' | 'exampleRoot', string>
+>;

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { LAST_RELEASED } from './released-versions.ts';
 
 const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'roster-tests');
 const digest = (value) => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 12);
@@ -28,6 +29,8 @@ export const DOWNLOADS = {
   imageCache: join(CACHE, `image-cache-${digest(ARCHIVE_PROJECT)}`),
   /** An npm cache with everything that an install from Git needs. Soak tier only. */
   buildCache: join(CACHE, `build-cache-${digest(lock)}`),
+  /** A project with the packages that the last released version has locked. Every released commit builds with them. */
+  releasedPackages: join(CACHE, `packages-${LAST_RELEASED.commit}`),
   debianRoot: resolve(process.env.ROSTER_DEBIAN_ROOT || join(CACHE, `debian-${digest(DEBIAN)}`)),
   /** Soak tier only. */
   exampleRoot: join(CACHE, `debian-${digest(EXAMPLE_DEBIAN)}`),

@@ -18,6 +18,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ARCHIVE_PROJECT, DEBIAN, DOWNLOADS, EXAMPLE_DEBIAN } from './download-cache.mjs';
+import { LAST_RELEASED } from './released-versions.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = 15 * 60_000;
@@ -94,6 +95,18 @@ function fillNpmCache() {
   writeFileSync(DOWNLOADS.npm, '');
 }
 
+function installReleasedPackages() {
+  const { commit } = LAST_RELEASED;
+  if (spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status !== 0)
+    return note(`skipping the packages of ${commit}, which is not in this checkout`);
+  createAtomically(DOWNLOADS.releasedPackages, (project) => {
+    mkdirSync(project);
+    for (const name of ['package.json', 'package-lock.json'])
+      writeFileSync(join(project, name), run('git', ['show', `${commit}:${name}`], ROOT));
+    run('npm', ['ci', ...NPM_FLAGS], project);
+  });
+}
+
 function createImageCache() {
   createAtomically(DOWNLOADS.imageCache, (cache) => installArchiveDependencies('--cache', cache));
 }
@@ -116,7 +129,7 @@ function createDebianRoot(path, { suite, packages }) {
 
 const isRoot = process.platform === 'linux' && process.getuid() === 0;
 if (!isRoot) note('skipping the Debian root and the packages for container images: their tests need root on Linux');
-const downloads = [fillNpmCache];
+const downloads = [fillNpmCache, installReleasedPackages];
 if (isRoot) downloads.push(createImageCache, () => createDebianRoot(DOWNLOADS.debianRoot, DEBIAN));
 if (isRoot && process.env.ROSTER_TEST_TIER === 'soak')
   downloads.push(createBuildCache, () => createDebianRoot(DOWNLOADS.exampleRoot, EXAMPLE_DEBIAN));

@@ -292,7 +292,7 @@ export class MemoryDisk implements LogDisk {
     if (file === undefined) return;
     const operation = { kind: 'write', name, offset, bytes } as const;
     const firstSector = Math.floor(offset / this.sectorBytes);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const sector = Math.floor((offset + at) / this.sectorBytes);
       const end = Math.min(bytes.length, (sector + 1) * this.sectorBytes - offset);
       if (survives(operation, sector - firstSector)) {

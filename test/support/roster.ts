@@ -5,18 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePort } from './ports.ts';
-import { TIER } from './tier.ts';
 
 /** Entry points of the compiled commands. `npm run test:slow` builds them first. */
 export const rosterMain = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url));
 export const rosterctlMain = fileURLToPath(new URL('../../dist/ctl/main.js', import.meta.url));
-
-/**
- * Node.js flags for a short-lived member. On Node.js 20, a member optimizes its code early (v8-settings.ts), which
- * accounts for a third of its CPU time in a test and pays off only later. Soak runs use production settings.
- */
-export const MEMBER_NODE_FLAGS =
-  TIER !== 'soak' && Number.parseInt(process.versions.v8, 10) < 12 ? ['--interrupt-budget=600000'] : [];
 
 /** Add this to an environment that is built from scratch, or its Node.js processes compile all of their code again. */
 export const COMPILE_CACHE_ENV = { NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE };
@@ -231,7 +223,7 @@ class Server {
   }
 
   launch(extraFlags: readonly string[] = []): void {
-    const command = [...MEMBER_NODE_FLAGS, rosterMain, 'serve', ...FAST_BCRYPT_FLAGS, ...this.#flags, ...extraFlags];
+    const command = [rosterMain, 'serve', ...FAST_BCRYPT_FLAGS, ...this.#flags, ...extraFlags];
     const child = spawn(process.execPath, command, { stdio: ['ignore', 'ignore', 'pipe'] });
     const log: string[] = [];
     child.stderr.setEncoding('utf8').on('data', (chunk: string) => log.push(chunk));

@@ -1,5 +1,5 @@
 /** Generators of valid, malformed and hostile routes, service names and IDs. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { HOST_CHARS_MAX, INSTANCE_ROUTES_MAX, PATH_CHARS_MAX } from '../../model/routes/route.ts';
 import { findNameError, trimAndUnquote } from '../../model/services/name-rules.ts';
 

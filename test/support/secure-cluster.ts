@@ -8,7 +8,7 @@ import { runTls } from '../../server/programs/tls/command.ts';
 import { type Outcome, rosterctl } from '../ctl/run-ctl.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { freePort } from './ports.ts';
-import { MEMBER_NODE_FLAGS, rosterMain } from './roster.ts';
+import { rosterMain } from './roster.ts';
 import { WAIT_TIMEOUT_MS } from './timeouts.ts';
 
 export const PATIENCE = { timeout: WAIT_TIMEOUT_MS, interval: 50 };
@@ -77,7 +77,7 @@ export class SecureCluster {
   }
 
   spawn(args: readonly string[], env?: Record<string, string>): TestProcess {
-    this.processes.push(new TestProcess(process.execPath, [...MEMBER_NODE_FLAGS, rosterMain, ...args], env));
+    this.processes.push(new TestProcess(process.execPath, [rosterMain, ...args], env));
     return this.processes.at(-1)!;
   }
 

@@ -104,7 +104,7 @@ export class PrunedKeyList {
     let origin = Number(key.slice(key.lastIndexOf('/') + 1));
     const record = key === formatReleaseKey(this.#prefix, origin) ? await read(origin) : undefined;
     if (record?.again === undefined) return undefined;
-    for (let again: number | undefined = record.again; again !== undefined && again < origin; ) {
+    for (let again: number | undefined = record.again; again !== undefined && again < origin;) {
       origin = again;
       again = (await read(origin))?.again;
     }

@@ -6,14 +6,14 @@ const CURVES = ['prime256v1', 'secp384r1', 'secp521r1'];
 const NAMED_CURVE_KEY_BYTES_MAX = 160;
 /** TLS server authentication, and any purpose. */
 const SERVER_USAGES = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
-/** MD5 with RSA, SHA-1 with RSA, and SHA-1 with ECDSA, in DER. Node.js 20 does not expose the algorithm. */
-const WEAK_SIGNATURES = ['06092a864886f70d010104', '06092a864886f70d010105', '06072a8648ce3d0401'];
+/** MD5 with RSA, SHA-1 with RSA, and SHA-1 with ECDSA. */
+const WEAK_SIGNATURES = ['1.2.840.113549.1.1.4', '1.2.840.113549.1.1.5', '1.2.840.10045.4.1'];
 
 export const isSelfSigned = (certificate: X509Certificate): boolean => certificate.verify(certificate.publicKey);
 
 /** Nobody verifies the signature of a root. */
 export const hasWeakSignature = (certificate: X509Certificate): boolean =>
-  WEAK_SIGNATURES.some((oid) => certificate.raw.includes(oid, 0, 'hex')) && !isSelfSigned(certificate);
+  WEAK_SIGNATURES.includes(certificate.signatureAlgorithmOid) && !isSelfSigned(certificate);
 
 export function findUsabilityFault(leaf: X509Certificate): string | undefined {
   const { publicKey } = leaf;

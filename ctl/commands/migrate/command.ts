@@ -175,7 +175,7 @@ async function syncAndVerify(migration: Migration, start: number, shouldWatch: b
   if (!equal) throw new CommandError('the stores differ');
   if (shouldWatch) {
     context.print(`Replicating changes from ${from.name} until interrupted.`);
-    for (let at = reached.revision; !signal.aborted; ) {
+    for (let at = reached.revision; !signal.aborted;) {
       const { revision, compacted } = await replicate(migration, at, undefined, signal);
       at = compacted ? (await catchUp(migration, 0)).revision : revision;
     }

@@ -10,8 +10,7 @@ export const WAIT_TIMEOUT_MS = 120_000;
 const TIMEOUT_MS_MAX = 24 * 3_600_000;
 
 export type PollVerdict<T> =
-  | { readonly state: 'done'; readonly result: T }
-  | { readonly state: 'pending' | 'failed'; readonly reason: string };
+  { readonly state: 'done'; readonly result: T } | { readonly state: 'pending' | 'failed'; readonly reason: string };
 
 export function createTimeoutOption(
   description = `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)})`,

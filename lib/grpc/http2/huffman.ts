@@ -109,7 +109,7 @@ export function huffmanEncode(text: string, out: Uint8Array, at: number): number
   for (let i = 0; i < text.length; i++) {
     const symbol = text.charCodeAt(i) & 0xff;
     const code = codes[symbol]!;
-    for (let left = codeLengths[symbol]!; left > 0; ) {
+    for (let left = codeLengths[symbol]!; left > 0;) {
       const taken = Math.min(left, 8 - pendingBits);
       left -= taken;
       pending = (pending << taken) | ((code >>> left) & ((1 << taken) - 1));

@@ -289,7 +289,7 @@ export class Http2Stream {
       this.#advanceQueue(bytes);
     } else {
       let at = sender.reserveDataFrame(this.id, bytes, endStream);
-      for (let left = bytes; left > 0; ) {
+      for (let left = bytes; left > 0;) {
         const chunk = this.#queue[this.#frontIndex]!;
         const part = Math.min(left, chunk.length - this.#frontSentBytes);
         sender.output.buffer.set(chunk.subarray(this.#frontSentBytes, this.#frontSentBytes + part), at);

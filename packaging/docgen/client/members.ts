@@ -107,10 +107,7 @@ function listInherited(project: Project, base: Declaration, typeArguments: reado
 }
 
 type MemberNode =
-  | ESTree.MethodDefinition
-  | ESTree.PropertyDefinition
-  | ESTree.TSMethodSignature
-  | ESTree.TSPropertySignature;
+  ESTree.MethodDefinition | ESTree.PropertyDefinition | ESTree.TSMethodSignature | ESTree.TSPropertySignature;
 
 function readMember(owner: Declaration, node: MemberNode): ApiMember[] {
   const { module } = owner;

@@ -1,6 +1,7 @@
 /** Opens the registry specified by `--endpoints`: an etcd v3 store, or a Redis server given as `redis://host:port`. */
 import { isIP } from 'node:net';
 import type { RedisOptions } from 'ioredis';
+import { RESP2 } from '../../../lib/net/redis.ts';
 import type { Client } from '../../../client/etcd/client.ts';
 import { createClientFactory, isRedisUrl, openStore, type StoreSettings } from '../../../client/flags/store-flags.ts';
 import type { MemberFallback } from '../../../client/transport/endpoint-set.ts';
@@ -39,7 +40,7 @@ export async function openRegistry(settings: StoreSettings, fallback?: MemberFal
     throw new UsageError('--endpoints: a Redis registry must be a single server, such as redis://10.0.0.5:6379');
   const options = buildRedisOptions(url!, settings);
   const { Redis } = await import('ioredis');
-  const redis = new Redis(options);
+  const redis = new Redis({ ...options, ...RESP2 });
   // Picks up renewed certificates and passwords.
   redis.on('reconnecting', () => Object.assign(redis.options, buildRedisOptions(url!, settings)));
   return {

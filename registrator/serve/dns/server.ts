@@ -118,7 +118,7 @@ function handleConnection(socket: Socket, zone: Zone, connections: Set<Socket>, 
   socket.setTimeout(TCP_IDLE_MS, () => socket.destroy());
   socket.on('error', () => {});
   socket.on('close', () => connections.delete(socket));
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer<ArrayBuffer>) => {
     received = received.length === 0 ? chunk : Buffer.concat([received, chunk]);
     while (received.length >= 2) {
       const length = received.readUInt16BE(0);

@@ -45,7 +45,7 @@ export const formatServerSentEvent: WatchFormatter = (message, seen) => {
 
 /** Groups events into one message per revision. `events` must contain complete revisions, in order. */
 export function* groupByRevision(events: readonly Event[], authors: AuthorFieldProvider): Generator<EventsMessage> {
-  for (let i = 0; i < events.length; ) {
+  for (let i = 0; i < events.length;) {
     const revision = events[i]!.kv!.mod_revision;
     const group: object[] = [];
     for (; i < events.length && events[i]!.kv!.mod_revision === revision; i++) group.push(toEventJson(events[i]!));

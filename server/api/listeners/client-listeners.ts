@@ -5,7 +5,6 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerOptions, type ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
-import { getRequestListener } from '@hono/node-server';
 import type { Hono } from 'hono';
 import { GrpcStatus, otherError, rosterError } from '../../../core/errors.ts';
 import { AssertionError } from '../../../core/util/assert.ts';
@@ -27,6 +26,7 @@ import { RejectionLog } from '../../transport/tls/rejection-log.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import { computeJsonLimit } from '../gateway/gateway.ts';
 import { GRPC_OVERHEAD_BYTES } from '../rpc/context.ts';
+import { createAppListener } from './app-listener.ts';
 import { isWebSocketUpgrade, WebSockets } from './web-socket.ts';
 
 /** HTTP/1.1 timeout from the first byte of a request to the end of its headers. */
@@ -82,7 +82,6 @@ interface HttpFrontend {
   readonly app: Hono;
   /** Never listens itself. The listeners hand their sockets to it. */
   readonly server: Server;
-  readonly onRequest: (request: IncomingMessage, response: ServerResponse) => void;
 }
 
 export class ClientListeners {
@@ -129,11 +128,9 @@ export class ClientListeners {
    * traffic.
    */
   serve({ client, monitoring }: ClientApps): void {
-    // Used by Node 24.9 and later, but not declared in its types yet.
     const frontend = createHttpFrontend(client, { shouldUpgradeCallback: isWebSocketUpgrade });
     const webSockets = new WebSockets({
       fetch: client.fetch,
-      onRequest: frontend.onRequest,
       limits: { messageBytesMax: computeJsonLimit(this.#flags['max-request-bytes']) },
       onBug: (error) => this.#log.error({ error }, 'unexpected error on a WebSocket connection'),
     });
@@ -282,16 +279,16 @@ function createHttpFrontend(app: Hono, extraOptions: object = {}): HttpFrontend 
     // A watch's request body can stay open indefinitely.
     requestTimeout: 0,
   };
-  const listener = getRequestListener(app.fetch, { overrideGlobalObjects: false });
+  const listener = createAppListener(app);
   const onRequest = (request: IncomingMessage, response: ServerResponse) => {
     closeIfBodyUnread(request, response);
-    void listener(request, response);
+    listener(request, response);
   };
   const server = createServer(options, onRequest);
   // This server never listens itself, but Node starts tracking connections only after this event. It needs that
   // tracking to time out slow headers and find idle connections.
   server.emit('listening');
-  return { app, server, onRequest };
+  return { app, server };
 }
 
 /**

@@ -4,7 +4,7 @@
  * module limits the number of sockets and buffers data in both directions; the gateway handles the calls. Cookies are
  * forwarded only to the console, because browsers also send them from cross-origin pages.
  */
-import { type IncomingMessage, type RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
 import { normalizeGatewayPath } from '../gateway/legacy-prefix.ts';
@@ -36,8 +36,6 @@ export const WEB_SOCKET_DEFAULTS: WebSocketLimits = Object.freeze({
 export interface WebSocketsOptions {
   /** The app's request handler. `environment` describes the connection. */
   readonly fetch: (request: Request, environment: object) => Response | Promise<Response>;
-  /** Handles upgrade requests for other protocols or paths as ordinary requests. */
-  readonly onRequest: RequestListener;
   readonly limits?: Partial<WebSocketLimits>;
   readonly onBug: (error: unknown) => void;
 }
@@ -80,13 +78,9 @@ export class WebSockets {
     return this.#openExchanges.size;
   }
 
-  /** Handles the `upgrade` event of an HTTP server. */
+  /** Handles the `upgrade` event of an HTTP server that upgrades only if {@link isWebSocketUpgrade}. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     socket.on('error', () => socket.destroy());
-    if (!isWebSocketUpgrade(request)) {
-      this.#serve(request, socket);
-      return;
-    }
     if (this.#closing || this.#openExchanges.size >= this.#limits.socketsMax) {
       socket.end('HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
       return;
@@ -129,24 +123,6 @@ export class WebSockets {
 
   #ping(): void {
     for (const exchange of this.#openExchanges) exchange.ping();
-  }
-
-  /**
-   * Serves a request without an upgrade. Before Node 24.9, a server with an `upgrade` listener gets all upgrade
-   * requests here, with their body unread.
-   */
-  #serve(request: IncomingMessage, socket: Duplex): void {
-    const response = new ServerResponse(request);
-    response.shouldKeepAlive = false;
-    response.assignSocket(socket as Parameters<ServerResponse['assignSocket']>[0]);
-    response.once('finish', () => socket.end());
-    const { 'content-length': length, 'transfer-encoding': encoding } = request.headers;
-    if (encoding === undefined && (length === undefined || length === '0')) {
-      this.#options.onRequest(request, response);
-      return;
-    }
-    response.writeHead(400, { 'Content-Type': 'text/plain' });
-    response.end('cannot upgrade a request that has a body: remove the Upgrade header\n');
   }
 }
 

@@ -147,7 +147,7 @@ export class JobThreads<Job, Result> {
       else this.#onReplies(thread, message);
     });
     // Without a listener, an error would crash the process.
-    worker.on('error', (error) => this.#fail(thread, error));
+    worker.on('error', (error: Error) => this.#fail(thread, error));
     worker.on('exit', () => this.#fail(thread, new Error('the worker thread exited unexpectedly')));
     worker.postMessage([task.job]);
   }

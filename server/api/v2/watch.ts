@@ -91,7 +91,7 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
   #toV2Events(all: readonly Event[]): V2Result[] {
     const { store } = this.#context.machine;
     const converted: V2Result[] = [];
-    for (let start = 0; start < all.length; ) {
+    for (let start = 0; start < all.length;) {
       const revision = all[start]!.kv!.mod_revision;
       let end = start + 1;
       while (end < all.length && all[end]!.kv!.mod_revision === revision) end++;

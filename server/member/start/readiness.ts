@@ -71,7 +71,7 @@ async function waitForLeaderlessTimeout(options: ReadinessOptions, signal: Abort
   const { node, machine, log, patienceMs } = options;
   const never = new Promise<void>(() => {});
   let reported = node.status().appliedIndex;
-  for (let leaderlessMs = 0; ; ) {
+  for (let leaderlessMs = 0; ;) {
     const waitMs = Math.min(REPORT_INTERVAL_MS, patienceMs);
     await sleep(waitMs, signal);
     if (signal.aborted) return never;

@@ -285,7 +285,7 @@ class ClientWatch implements WatchReceiver {
       return;
     }
     const sized = filtered.map(ensureEventEncoded);
-    for (let from = 0; from < sized.length; ) {
+    for (let from = 0; from < sized.length;) {
       const cut = findFragmentEnd(sized, from, sized.length, FRAGMENT_BYTES);
       const part = createEventsResponse(0, this.id, sized.slice(from, cut));
       this.#call.send({ ...part, header, fragment: cut < sized.length });

@@ -45,7 +45,7 @@ export async function reserveUpTo(path: string, bytes: number): Promise<void> {
   if (missing === 0 || availableBytes > needed + AMPLE_HEADROOM_BYTES) return;
   const file = await fs.promises.open(path, 'a');
   try {
-    for (let left = missing; left > 0; ) {
+    for (let left = missing; left > 0;) {
       left -= (await file.write(ZEROS, 0, Math.min(left, ZEROS.length))).bytesWritten;
     }
   } finally {

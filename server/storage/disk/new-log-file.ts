@@ -63,7 +63,7 @@ export async function writeNewLogFile(
 
 async function writeAll(file: fs.promises.FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
   // A disk that fills up first accepts a partial write; writing the remainder surfaces the error.
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     at += (await file.write(bytes, at, bytes.length - at, offset + at)).bytesWritten;
   }
 }

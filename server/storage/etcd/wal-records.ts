@@ -59,7 +59,7 @@ export function* readWalRecords(files: readonly WalFile[]): Generator<Decoded<ty
   for (const [i, { path }] of files.entries()) {
     const bytes = readFile(path);
     const isLast = i === files.length - 1;
-    for (let at = 0; at + LENGTH_BYTES <= bytes.length; ) {
+    for (let at = 0; at + LENGTH_BYTES <= bytes.length;) {
       const length = bytes.readUIntLE(at, 6);
       const flags = bytes[at + 7]!;
       if (length === 0 && flags === 0) break;
@@ -115,7 +115,7 @@ function tryDecodeRecord(bytes: Buffer, start: number, end: number): Decoded<typ
 
 /** Whether any sector of the record is all zeros, which means that it was never fully written or acknowledged. */
 function isTorn(bytes: Buffer, start: number, end: number): boolean {
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const next = Math.min(end, at - (at % SECTOR_BYTES) + SECTOR_BYTES);
     if (bytes.subarray(at, next).every((byte) => byte === 0)) return true;
     at = next;

@@ -160,7 +160,7 @@ export function withSnapshotErrors<T>(read: () => T): T {
 
 function readExactly(handle: FileHandle, offset: number, length: number): Buffer {
   const bytes = Buffer.allocUnsafeSlow(length);
-  for (let done = 0; done < length; ) {
+  for (let done = 0; done < length;) {
     const read = readSync(handle.fd, bytes, done, length - done, offset + done);
     if (read === 0) throw pageError('unexpected end of file');
     done += read;
@@ -176,7 +176,7 @@ async function checkHash(handle: FileHandle, size: number, hasHash: boolean): Pr
   }
   const hash = createHash('sha256');
   const take = createSequentialReader(handle);
-  for (let left = size - HASH_BYTES; left > 0; ) {
+  for (let left = size - HASH_BYTES; left > 0;) {
     const bytes = await take(Math.min(left, READ_BYTES));
     hash.update(bytes);
     left -= bytes.length;
@@ -192,7 +192,7 @@ function createSequentialReader(handle: FileHandle): (length: number) => Promise
   let at = 0;
   return async (length) => {
     const bytes = Buffer.allocUnsafeSlow(length);
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const { bytesRead } = await handle.read(bytes, done, length - done, at);
       if (bytesRead === 0) throw corruptSnapshotError('unexpected end of file');
       done += bytesRead;

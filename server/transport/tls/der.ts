@@ -20,7 +20,7 @@ const LENGTH_BYTES_MAX = 4;
 /** Reads the consecutive elements in `bytes`. */
 export function parseElements(bytes: Buffer): Element[] {
   const found: Element[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const element = parseElement(bytes, at);
     found.push(element);
     at += element.whole.length;

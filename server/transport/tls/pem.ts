@@ -8,7 +8,7 @@ export function parsePemBlocks(text: string, label: string): Buffer[] {
   const begin = `-----BEGIN ${label}-----`;
   const end = `-----END ${label}-----`;
   const blocks: Buffer[] = [];
-  for (let at = text.indexOf(begin); at >= 0; ) {
+  for (let at = text.indexOf(begin); at >= 0;) {
     const bodyAt = at + begin.length;
     const endAt = text.indexOf(end, bodyAt);
     const nextAt = text.indexOf(begin, bodyAt);

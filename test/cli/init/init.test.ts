@@ -1,5 +1,5 @@
 import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { runInit } from '../../../cli/init/command.ts';
 import { generateSecret } from '../../../client/credentials/token-secret.ts';
@@ -129,9 +129,9 @@ REGISTRATOR_FLAGS="--no-docker --ttl 5"
   });
 });
 
-it('an environment file round-trips any sequence of updates', () => {
+it('an environment file round-trips any sequence of updates', async () => {
   const value = fc.option(fc.string({ unit: fc.constantFrom(...'A=# \n"\'\\$`é') }), { nil: undefined });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.dictionary(fc.constantFrom('A', 'B', 'C'), value)), (updates) => {
       const text = updates.reduce((content, changes) => updateEnvironmentFile(content, '', changes), '# comment');
       const variables = parseEnvironmentFile(text, '').map(({ name, value }) => [name, value]);

@@ -1,26 +1,20 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { type Change, connect } from '../../../client/browser/index.ts';
 import { connect as connectNode } from '../../../client/index.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
 
-/** The browser client also runs in Node.js, but Node.js 20 has no global WebSocket. */
-const globalScope = globalThis as { WebSocket?: unknown };
-const originalWebSocket = globalScope.WebSocket;
-
 describe('browser client', () => {
   let node: EmbeddedNode;
   beforeAll(async () => {
-    globalScope.WebSocket = WebSocket;
     node = await startNode();
   });
   afterAll(async () => {
     await node?.stop();
-    globalScope.WebSocket = originalWebSocket;
   });
   const controllers: AbortController[] = [];
   afterEach(() => {
@@ -114,13 +108,17 @@ describe('browser client', () => {
     await store.put('cut/gone', '1');
     const sockets: WebSocket[] = [];
     let isUnreachable = false;
-    globalScope.WebSocket = class extends WebSocket {
-      constructor(url: string, protocols: string[]) {
-        super(isUnreachable ? 'ws://127.0.0.1:1' : url, protocols);
-        this.on('error', () => {});
-        sockets.push(this);
-      }
-    };
+    onTestFinished(() => void vi.unstubAllGlobals());
+    vi.stubGlobal(
+      'WebSocket',
+      class extends WebSocket {
+        constructor(url: string, protocols: string[]) {
+          super(isUnreachable ? 'ws://127.0.0.1:1' : url, protocols);
+          this.on('error', () => {});
+          sockets.push(this);
+        }
+      },
+    );
     const changes = store.watch('cut/', { prefix: true, initial: true, signal: createController().signal });
     const next = async () => formatChange((await changes.next()).value as Change);
     expect([await next(), await next()]).toEqual(['cut/a=1', 'cut/gone=1']);
@@ -143,7 +141,6 @@ describe('browser client', () => {
     admin.close();
     isUnreachable = false;
     expect([await fourth, await next()]).toEqual(['cut/b=3', 'cut/gone deleted in a gap']);
-    globalScope.WebSocket = WebSocket;
   });
 
   it.each([429, 503])('treats status %i as unreachable, with or without authentication', async (status) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { validate } from '../../../client/config/validation.ts';
@@ -94,7 +94,7 @@ it('reconstructs any document of lists, records and objects from its keys', asyn
     );
   };
   await fc.assert(
-    fc.asyncProperty(sample(4), async (a) => {
+    fc.property(sample(4), async (a) => {
       expect(await read(z.object({ a: a.schema }), prefixKeys('a', a))).toEqual({ a: a.value });
     }),
     { numRuns: scaleRuns(1_000) },

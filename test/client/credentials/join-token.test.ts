@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { formatJoinToken, parseJoinToken } from '../../../client/credentials/join-token.ts';
 import { generateSecret, parseApiToken, redactSecrets } from '../../../client/credentials/token-secret.ts';
@@ -9,8 +9,8 @@ const tokens = fc
   .tuple(fc.string(), fc.string({ unit: 'grapheme' }), words, words)
   .map(([name, user, endpoints, caFingerprints]) => ({ name, user, endpoints, caFingerprints, secret }));
 
-it('survives wrapped lines, and keeps its secret recognizable', () => {
-  fc.assert(
+it('survives wrapped lines, and keeps its secret recognizable', async () => {
+  await fc.assert(
     fc.property(tokens, (token) => {
       const text = formatJoinToken(token);
       expect(text).toMatch(/^[\w.-]+$/);
@@ -21,8 +21,8 @@ it('survives wrapped lines, and keeps its secret recognizable', () => {
   );
 });
 
-it('rejects every typo and truncation without quoting the secret', () => {
-  fc.assert(
+it('rejects every typo and truncation without quoting the secret', async () => {
+  await fc.assert(
     fc.property(tokens, fc.nat(), (token, position) => {
       const text = formatJoinToken(token);
       const at = position % text.length;

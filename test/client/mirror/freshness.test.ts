@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { CONFIRMATION_TTL_MS, FreshnessTracker, STALE_AFTER_MS } from '../../../client/mirror/freshness.ts';
 import { Watch } from '../../../client/watch/watch.ts';
@@ -10,13 +10,13 @@ import { scaleRuns } from '../../support/tier.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-it('is current only while all sources are recently confirmed and none keeps failing, and reports each state change', () => {
+it('is current only while all sources are recently confirmed and none keeps failing, and reports each state change', async () => {
   const step = fc.record({
     source: fc.constantFrom('a', 'b', 'c'),
     action: fc.constantFrom('confirm', 'confirm', 'fail', 'forget'),
     waitMs: fc.constantFrom(1, 1_000, STALE_AFTER_MS, CONFIRMATION_TTL_MS - 1),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       vi.clearAllTimers();
       const reports: string[] = [];

@@ -96,7 +96,7 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
   /** The values seen by a Consul client that only updates when its blocking query returns. */
   let consulValues: string[] = [];
   const runBlockingQueries = async () => {
-    for (let index = '0'; !stop.signal.aborted; ) {
+    for (let index = '0'; !stop.signal.aborted;) {
       try {
         const response = await fetch(`http://${at.agent}/v1/kv/web/?recurse&index=${index}`, { signal: stop.signal });
         if (response.status >= 500) throw new Error(await response.text());

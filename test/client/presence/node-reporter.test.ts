@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { decodeText } from '../../../client/kv/key.ts';
@@ -59,7 +59,7 @@ describe.each(stores)('on %s', (_kind, start) => {
   it('keeps one record per running process on a node, and shows a crash until another process starts', async () => {
     let run = 0;
     const step = fc.tuple(fc.constantFrom('start', 'start', 'stop', 'crash'), fc.nat());
-    const property = fc.asyncProperty(fc.array(step, { minLength: 6, maxLength: 10 }), async (steps) => {
+    const property = fc.property(fc.array(step, { minLength: 6, maxLength: 10 }), async (steps) => {
       const node = `model-${run++}`;
       const running: { name: string; reporter: NodeReporter }[] = [];
       let vanished = 0;

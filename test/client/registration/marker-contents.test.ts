@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   type MarkedInstance,
@@ -28,7 +28,7 @@ const edit = fc.constantFrom<Partial<MarkedInstance> | undefined>(
   { leases: new Map([...BASE_INSTANCE.leases, ['/b/', 1n]]) },
 );
 
-it('matches a full recomputation after any edits, and lists exactly the changed keys', () => {
+it('matches a full recomputation after any edits, and lists exactly the changed keys', async () => {
   const batches = fc.array(fc.array(fc.tuple(fc.constantFrom('web/a', 'web/b', 'db/a'), edit), { maxLength: 3 }));
   const property = fc.property(batches, (all) => {
     const instances = new Map<string, MarkedInstance>();
@@ -53,5 +53,5 @@ it('matches a full recomputation after any edits, and lists exactly the changed 
       stored = new Map(expected.map(([key, content]) => [key, { content }]));
     }
   });
-  fc.assert(property, { numRuns: scaleRuns(300) });
+  await fc.assert(property, { numRuns: scaleRuns(300) });
 });

@@ -28,7 +28,7 @@ async function listen(server: Server): Promise<number> {
 }
 
 const serve = (handle: (stream: ServerHttp2Stream) => void): Http2Server =>
-  createHttp2Server().on('stream', (stream) => handle(stream.on('error', () => {})));
+  createHttp2Server().on('stream', (stream: ServerHttp2Stream) => handle(stream.on('error', () => {})));
 
 const failWith = (status: number, message: string) =>
   serve((stream) =>

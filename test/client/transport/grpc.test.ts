@@ -7,7 +7,7 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Channel, type ChannelOptions } from '../../../client/transport/grpc/channel.ts';
 import { GrpcError } from '../../../client/transport/grpc/grpc-error.ts';
@@ -45,7 +45,7 @@ async function listen(server: Server): Promise<number> {
 /** Creates a server that passes every call to `handler`. */
 function createGrpcServer(handler: CallHandler) {
   const server = createHttp2Server({ maxSessionMemory: 1_000 });
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => {});
     handler(stream, headers);
   });
@@ -83,7 +83,7 @@ const toOutcome = (promise: Promise<Buffer>) =>
   );
 
 describe('response messages', () => {
-  it('are reassembled regardless of how the bytes are split', () => {
+  it('are reassembled regardless of how the bytes are split', async () => {
     const property = fc.property(
       fc.array(fc.uint8Array({ maxLength: 40 })),
       fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 1 }),
@@ -102,7 +102,7 @@ describe('response messages', () => {
         expect(read).toEqual(messages.map((message) => [...message]));
       },
     );
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('are rejected if they are too large or compressed', () => {

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type IncomingHttpHeaders } from 'node:http2';
+import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -71,7 +71,7 @@ async function startProxy() {
 /** Starts a server that rejects every RPC, and reports `id` on its health probe. */
 async function startProbeOnlyServer(id: string | undefined) {
   const requests: IncomingHttpHeaders[] = [];
-  const server = createServer().on('stream', (stream, headers) => {
+  const server = createServer().on('stream', (stream: ServerHttp2Stream, headers) => {
     requests.push(headers);
     const reply = headers[':path'] === '/livez' ? { 'x-etcd-cluster-id': id } : { 'grpc-status': '7' };
     stream.on('error', () => {}).respond({ ':status': 200, ...reply }, { endStream: true });

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer as createHttp2Server } from 'node:http2';
+import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../../client/index.ts';
@@ -27,7 +27,7 @@ it('opens only one connection to a slow server', async () => {
 it('backs off logins for all calls after the server reports too many requests', async () => {
   const { status, message } = rosterError('RequestTooManyRequests');
   let logins = 0;
-  const server = createHttp2Server().on('stream', (stream) => {
+  const server = createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
     logins++;
     const headers = { 'content-type': 'application/grpc', 'grpc-status': status, 'grpc-message': message };
     stream.on('error', () => {}).respond(headers, { endStream: true });
@@ -42,7 +42,7 @@ it('backs off logins for all calls after the server reports too many requests', 
 
 it("retries a throttled login within the call's timeout", async () => {
   const errors = [...Array(5).fill(rosterError('RequestTooManyRequests')), rosterError('AuthFailed')];
-  const server = createHttp2Server().on('stream', (stream) => {
+  const server = createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
     const { status, message } = errors.shift()!;
     const headers = { 'content-type': 'application/grpc', 'grpc-status': status, 'grpc-message': message };
     stream.on('error', () => {}).respond(headers, { endStream: true });

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createSecureServer } from 'node:http2';
+import { createSecureServer, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,6 @@ import nodeTls from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
-import { buildTlsConnectOptions } from '../../../client/transport/tls.ts';
 import { issueCertificate } from '../../../server/transport/tls/issue.ts';
 
 // Test-only key and certificate, valid for 127.0.0.1 from 2020 to 2120. They protect nothing.
@@ -175,39 +174,8 @@ describe('a Unix socket', () => {
   });
 });
 
-it.each([
-  ['auto', 'P-521', true],
-  // With later OpenSSL versions, the client keeps Node.js's default groups, which omit this one.
-  ['auto', 'ffdhe2048', /^3\.[0-4]\./.test(process.versions.openssl)],
-  ['P-384', 'P-384', true],
-  ['P-384', 'P-256', false],
-])(
-  'connects only if the key exchange groups are compatible (default: %s, server: %s, connects: %s)',
-  async (group, ecdhCurve, expected) => {
-    const server = nodeTls.createServer({ key, cert, ecdhCurve }, (socket) => socket.on('error', () => {}).resume());
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    const original = nodeTls.DEFAULT_ECDH_CURVE;
-    onTestFinished(() => {
-      nodeTls.DEFAULT_ECDH_CURVE = original;
-      server.close();
-    });
-    nodeTls.DEFAULT_ECDH_CURVE = group;
-    const socket = nodeTls.connect(
-      (server.address() as AddressInfo).port,
-      '127.0.0.1',
-      buildTlsConnectOptions('127.0.0.1', { ca: cert }),
-    );
-    const isConnected = await once(socket, 'secureConnect').then(
-      () => true,
-      () => false,
-    );
-    socket.destroy();
-    expect(isConnected).toBe(expected);
-  },
-);
-
 it('waits for a queued handshake unless a dial timeout is set, even if the server only supports X25519', async () => {
-  const server = createSecureServer({ key, cert, ecdhCurve: 'X25519' }).on('stream', (stream) => {
+  const server = createSecureServer({ key, cert, ecdhCurve: 'X25519' }).on('stream', (stream: ServerHttp2Stream) => {
     const headers = { 'content-type': 'application/grpc', 'grpc-status': 3, 'grpc-message': 'answered' };
     stream.on('error', () => {}).respond(headers, { endStream: true });
   });

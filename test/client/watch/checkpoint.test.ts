@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { WatchEvent } from '../../../client/kv/api.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
@@ -87,7 +87,7 @@ const options = { numRuns: scaleRuns(2_000) };
 it('never reports a reset for a history that has only grown or been compacted', async () => {
   const padding = fc.constantFrom(0, COMPARED_KEYS_MAX - 1, LARGE_KEY_COUNT);
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       padding,
       writes('1'),
       writes('1'),
@@ -108,7 +108,7 @@ it('never reports a reset for a history that has only grown or been compacted', 
 
 it('reports a reset for a small range if and only if the store differs from what was seen', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       writes('1'),
       writes('1', '2'),
       writes('1', '2'),
@@ -133,7 +133,7 @@ it('reports a reset for a small range if and only if the store differs from what
 
 it('reports a reset for a large range that lost its last write or gained a different one', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       writes('1'),
       writes('old'),
       writes('new'),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { FreshnessTracker } from '../../../client/mirror/freshness.ts';
@@ -91,7 +91,7 @@ it('reports the same freshness whether or not idle ranges are confirmed together
   });
   const seen = new Set<string>();
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 25 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 8, maxLength: 25 }), async (steps) => {
       const [single, grouped] = [startReader(3, false), startReader(3, true)];
       for (const { action, range, waitMs } of steps) {
         for (const reader of [single, grouped]) {

@@ -34,7 +34,7 @@ export class Comparison {
   async waitForConvergence(reads: readonly Request[]): Promise<void> {
     const backoff = new Backoff(5, 500);
     let deadline: number | undefined;
-    for (let pending = reads; pending.length > 0; ) {
+    for (let pending = reads; pending.length > 0;) {
       const mismatches: Mismatch[] = [];
       for (let at = 0; at < pending.length; at += CONCURRENT_READS) {
         const batch = pending.slice(at, at + CONCURRENT_READS).map((read) => this.#compare(read));

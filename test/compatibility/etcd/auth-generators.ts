@@ -3,7 +3,7 @@
  * while users and roles change. Excludes requests that crash etcd 3.4 (a grant without a permission) and invalid ones
  * that it stores anyway (a missing key, an inverted range, or multiple range ends for the same key in a role).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { leaseKeepAlive, unaryOperation, watchRequest } from './generators.ts';
 import type { AuthOperation, Caller, Operation } from './operations.ts';
 

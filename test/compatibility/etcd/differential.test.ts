@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { findPeer, requirePeers } from '../../support/peers.ts';
 import { byTier, readEnvInteger } from '../../support/tier.ts';
@@ -127,12 +127,12 @@ async function compare(
   const servers = new SequenceRunner(etcd, transport);
   try {
     await fc.assert(
-      fc.asyncProperty(sequences, (sequence) => servers.run(sequence)),
+      fc.property(sequences, (sequence) => servers.run(sequence)),
       {
         seed: SEED,
         examples: examples.length === 0 ? [] : [[[...examples]]],
         numRuns: Math.ceil(total / mean),
-        interruptAfterTimeLimit: TIME_LIMIT_MS,
+        plugins: [fc.interruptAfterTimeLimit(TIME_LIMIT_MS)],
         endOnFailure: process.env.ROSTER_DIFF_SHRINK === '0',
       },
     );

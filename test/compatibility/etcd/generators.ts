@@ -1,7 +1,7 @@
 /**
  * Generates random operations on a small set of keys so that they interact. Most are valid, but every error can occur.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type * as m from '../../../core/wire/messages.ts';
 import {
   LEASE_IDS,

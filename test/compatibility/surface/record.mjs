@@ -1,7 +1,4 @@
 /** `npm run surface`: records the surface of the last released version. */
-import { fileURLToPath } from 'node:url';
-import { runnerImport } from 'vite';
+import { recordLastRelease } from './recorder.ts';
 
-// Node.js 20 cannot load TypeScript itself.
-const { module } = await runnerImport(fileURLToPath(new URL('recorder.ts', import.meta.url)));
-await module.recordLastRelease();
+await recordLastRelease();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DependencyIndex } from '../../../confd/keys/dependency-index.ts';
 import { isCleanKey, KeyTree, type TreeChange } from '../../../confd/keys/key-tree.ts';
@@ -80,8 +80,8 @@ function apply(
 }
 
 describe('the key tree', () => {
-  it('returns the same result as a full scan for every query', () => {
-    fc.assert(
+  it('returns the same result as a full scan for every query', async () => {
+    await fc.assert(
       fc.property(
         fc.array(write, { maxLength: 25 }),
         scope,
@@ -103,8 +103,8 @@ describe('the key tree', () => {
     );
   });
 
-  it('finds every reader whose results are changed by a write', () => {
-    fc.assert(
+  it('finds every reader whose results are changed by a write', async () => {
+    await fc.assert(
       fc.property(
         fc.array(write, { maxLength: 15 }),
         write,
@@ -181,8 +181,8 @@ describe('scopes', () => {
     expect(inScope('', '/x')).toBe(true);
   });
 
-  it('merge into ordered, disjoint ranges that cover all their keys', () => {
-    fc.assert(
+  it('merge into ordered, disjoint ranges that cover all their keys', async () => {
+    await fc.assert(
       fc.property(fc.array(scope, { maxLength: 6 }), key, (scopes, name) => {
         const ranges = mergeScopes(scopes);
         const raw = Buffer.from(name).toString('latin1');
@@ -196,8 +196,8 @@ describe('scopes', () => {
     );
   });
 
-  it('map to the ranges that contain their keys', () => {
-    fc.assert(
+  it('map to the ranges that contain their keys', async () => {
+    await fc.assert(
       fc.property(fc.array(scope, { maxLength: 12 }), scope, (scopes, target) => {
         const ranges = mergeScopes(scopes);
         const isRelated = (held: string) => inScope(held, target) || inScope(target, held);
@@ -220,8 +220,8 @@ describe('scopes', () => {
 });
 
 describe('string ordering and paths', () => {
-  it('orders strings by their UTF-8 bytes', () => {
-    fc.assert(
+  it('orders strings by their UTF-8 bytes', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), fc.string({ unit: 'binary' }), (a, b) => {
         expect(sortText([a, b])).toEqual([a, b].sort(compareText));
         expect(Math.sign(compareText(a, b))).toBe(Math.sign(Buffer.compare(Buffer.from(a), Buffer.from(b))));

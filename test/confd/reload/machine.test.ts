@@ -1,5 +1,5 @@
 /** Covers what the simulator's small layouts cannot: thousands of sets, files that depend on each other, and HAProxy. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   findNextTickMs,
@@ -114,9 +114,9 @@ const createFiles = (count: number, content: (index: number) => string) =>
   Object.fromEntries(Array.from({ length: count }, (_, index) => [`sites/${index}`, content(index)]));
 
 describe('bisection', () => {
-  it('loads every valid file at once if at most four are bad, with few failed reloads', () => {
+  it('loads every valid file at once if at most four are bad, with few failed reloads', async () => {
     const badIndexes = fc.uniqueArray(fc.oneof(fc.nat(5), fc.nat(199)), { maxLength: SINGLE_FAILURES_MAX - 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 200 }),
         fc.integer({ min: 1, max: 20 }),
@@ -202,9 +202,9 @@ describe('bisection', () => {
     expect([...group.loaded.values()]).toEqual(Array(12).fill('good 59'));
   });
 
-  it('loads the valid files although each file has a key of its own that changes during every reload', () => {
+  it('loads the valid files although each file has a key of its own that changes during every reload', async () => {
     const file = fc.record({ resource: fc.nat(2), isBad: fc.boolean(), isEdit: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(file, { minLength: 2, maxLength: 5 }), fc.integer({ min: 1, max: 5 }), (files, seconds) => {
         const group = new Group();
         group.reloadMs = 500;

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { expandCommandPlaceholders } from '../../../confd/reload/placeholders.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -55,7 +55,7 @@ const SAMPLES = [
   '`touch MARK`',
   "a'b; touch MARK; '",
   '"; touch MARK; "',
-  ...fc.sample(segment, { numRuns: 20, seed: readEnvInteger('FC_SEED', 2026) }),
+  ...(await fc.sample(segment, { numRuns: 20, seed: readEnvInteger('FC_SEED', 2026) })),
 ];
 
 describe.each(['dash', 'bash', 'busybox'] as const)('a path substituted into a %s command', (shell) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { toSiteView } from '../../../confd/routes/site-view.ts';
 import { parseRegistration } from '../../../model/holds/catalog-state.ts';
@@ -16,7 +16,7 @@ const change = fc.record({
   certificate: fc.constantFrom(undefined, 'one.pem', 'two.pem'),
 });
 
-it('reuses a view only while it equals one that is built from scratch', () => {
+it('reuses a view only while it equals one that is built from scratch', async () => {
   let reused = 0;
   const property = fc.property(fc.array(change, { minLength: 10, maxLength: 30 }), (changes) => {
     const claims = new Map<string, ServiceClaims>();
@@ -34,6 +34,6 @@ it('reuses a view only while it equals one that is built from scratch', () => {
       }
     }
   });
-  fc.assert(property, { numRuns: scaleRuns(300) });
+  await fc.assert(property, { numRuns: scaleRuns(300) });
   expect(reused).toBeGreaterThan(0);
 });

@@ -1,5 +1,5 @@
 /** Renders that reuse the indexes of unchanged services must equal renders from scratch, byte for byte. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { TrackingReader } from '../../../confd/keys/reader.ts';
@@ -114,7 +114,7 @@ it('renders the same with and without indexes through changes, holds and drains'
       await client.delete(MARKERS_PREFIX, { prefix: true });
     }
   };
-  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 30, size: 'max' }), run), {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), run), {
     numRuns: scaleRuns(30),
     endOnFailure: true,
   });

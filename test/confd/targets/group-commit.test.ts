@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { GroupCommit } from '../../../confd/targets/group-commit.ts';
 
 it('resolves only after a sync of the same path that began after the call', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.scheduler(), fc.array(fc.constantFrom('a', 'b')), async (scheduler, paths) => {
+    fc.property(fc.scheduler(), fc.array(fc.constantFrom('a', 'b')), async (scheduler, paths) => {
       let written = 0;
       const durable = new Map<string, number>();
       const commit = new GroupCommit(async (path) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { maskFile } from '../../../confd/targets/masked-file.ts';
 
@@ -15,10 +15,10 @@ describe('a masked file', () => {
     expect(mask(onDisk, decrypted, encrypted)).toBe(expected);
   });
 
-  it('contains only lines from the encrypted output', () => {
+  it('contains only lines from the encrypted output', async () => {
     const text = (...lines: string[]) => fc.array(fc.constantFrom(...lines)).map((all) => all.join('\n'));
     const secret = text('a', 'b', '', 'secret 1', 'secret 2');
-    fc.assert(
+    await fc.assert(
       fc.property(secret, secret, text('a', 'b', '', 'S'), (onDisk, decrypted, encrypted) => {
         expect(mask(onDisk, decrypted, encrypted)).not.toContain('secret');
       }),

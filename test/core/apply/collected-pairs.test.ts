@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { PRUNING_LIMIT_MAX, SortedPairCollector } from '../../../core/apply/collected-pairs.ts';
 import { buildRangeResponse } from '../../../core/apply/range.ts';
@@ -24,7 +24,7 @@ function collect(request: m.RangeRequest, kvs: readonly m.KeyValue[], slice: num
   return { kvs: taken.map((pair) => decode(m.KeyValue, pair)), more: pairs.more, most: peakBytes };
 }
 
-it('returns the same key-value pairs in the same order as a single full sort', () => {
+it('returns the same key-value pairs in the same order as a single full sort', async () => {
   const number = fc.nat(6);
   const pair = fc.record({
     create_revision: number,
@@ -41,7 +41,7 @@ it('returns the same key-value pairs in the same order as a single full sort', (
     min_mod_revision: fc.constantFrom(0, 0, 3),
     max_create_revision: fc.constantFrom(0, 0, 4),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pair, { maxLength: 60 }), request, fc.integer({ min: 1, max: 20 }), (found, more, slice) => {
       const kvs = found.map((fields, i) => ({ ...fields, key: `k${String(i).padStart(3, '0')}` }));
       const rangeRequest = { ...createDefaultMessage(m.RangeRequest), ...more };

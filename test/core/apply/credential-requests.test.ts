@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   CREDENTIALS_MAX,
@@ -228,12 +228,12 @@ function reload(h: CredentialHarness, how: 'restart' | 'snapshot'): CredentialHa
   return next;
 }
 
-it('behaves like a naive model, across restarts and snapshots', () => {
+it('behaves like a naive model, across restarts and snapshots', async () => {
   const step = fc.oneof<fc.WeightedArbitrary<Step | 'restart' | 'snapshot'>[]>(...STEPS, {
     arbitrary: pick('restart', 'snapshot'),
     weight: 3,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 120, size: 'max' }), (steps) => {
       let h = new CredentialHarness().prepare();
       const model = new Model();

@@ -111,7 +111,7 @@ export class Harness {
   sendTo(other: Harness, pieceBytes = 1000): { writer: StateWriter; point: StatePoint } {
     const reader = this.machine.read();
     const writer = other.machine.receive();
-    for (let from: string | undefined = ''; from !== undefined; ) {
+    for (let from: string | undefined = ''; from !== undefined;) {
       const piece = reader.read(from, pieceBytes);
       const error = writer.write(piece.rows);
       if (error !== undefined) throw error;

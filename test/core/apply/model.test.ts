@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { isReadOnly } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -135,9 +135,9 @@ function run(h: Harness, model: Model, s: Step): [object, object] {
   return [{}, {}];
 }
 
-it('the state machine matches the model for random requests, across compactions and restarts', () => {
+it('the state machine matches the model for random requests, across compactions and restarts', async () => {
   const seen = { txns: 0, invalid: 0, refusedTxns: 0, restarts: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20, maxLength: 60 }), (steps) => {
       let h = new Harness();
       const model = new Model();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import { encodeRowPosition, encodeRows, type StateRow } from '../../../core/apply/state-rows.ts';
@@ -148,9 +148,9 @@ function createPopulatedHarness(): Harness {
 }
 
 describe('a snapshot', () => {
-  it('restores the same state from chunks of any size, and applies later changes identically', () => {
+  it('restores the same state from chunks of any size, and applies later changes identically', async () => {
     const pieces = fc.record({ bytes: fc.integer({ min: 1, max: 400 }), commit: fc.integer({ min: 1, max: 300 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(operation, { minLength: 1, maxLength: 40 }),
         fc.array(operation, { maxLength: 10 }),
@@ -213,7 +213,7 @@ describe('a snapshot', () => {
       clock: new ManualClock(),
     });
     const writer = staged.receive();
-    for (let from: string | undefined = ''; from !== undefined; ) {
+    for (let from: string | undefined = ''; from !== undefined;) {
       const piece = reader.read(from, 1);
       expect(writer.write(piece.rows)).toBeUndefined();
       from = piece.next;
@@ -454,9 +454,9 @@ describe('installing a snapshot', () => {
     expect(listRows(target.backend)).toEqual(listRows(source.backend));
   });
 
-  it('either rejects a snapshot with a corrupt byte as DATA_LOSS or installs it, but never throws', () => {
+  it('either rejects a snapshot with a corrupt byte as DATA_LOSS or installs it, but never throws', async () => {
     const outcomes = { refused: 0, failed: 0, installed: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 255 }), (position, flip) => {
         const source = createPopulatedHarness();
         const reader = source.machine.read();

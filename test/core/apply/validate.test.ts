@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { hasOverlappingChanges } from '../../../core/rpc/overlap.ts';
 import { checkDeleteRange, checkPut, checkRange, checkTxn, TXN_DEPTH_MAX } from '../../../core/rpc/validate.ts';
@@ -199,7 +199,7 @@ describe('duplicate key detection in a transaction', () => {
     return { puts, deletes };
   }
 
-  it('matches the reference implementation on random transactions', () => {
+  it('matches the reference implementation on random transactions', async () => {
     // Use many keys in large trees and few in small trees, so that both outcomes are common.
     const tree = (keys: number, width: number) => {
       const key = fc.integer({ min: 0, max: keys - 1 }).map((n) => String(n).padStart(3, '0'));
@@ -217,7 +217,7 @@ describe('duplicate key detection in a transaction', () => {
       })).ops;
     };
     const seen = { overlap: 0, fine: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(tree(12, 3), tree(60, 4), tree(500, 6)), (ops) => {
         const expected = collectChangesNaively(ops) === undefined;
         seen[expected ? 'overlap' : 'fine']++;

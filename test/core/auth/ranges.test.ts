@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Permit } from '../../../core/auth/permit.ts';
 import { RangeSet, toKeyRange } from '../../../core/auth/ranges.ts';
@@ -84,10 +84,10 @@ const SAMPLE_KEYS = KEYS.flatMap((each) => [
 ]).sort();
 
 describe('permissions from multiple roles', () => {
-  it('allow a range if each of its keys is allowed by some role', () => {
+  it('allow a range if each of its keys is allowed by some role', async () => {
     const permission = fc.record({ permType: fc.constantFrom(0, 1, 2, 3), key, range_end: end });
     const role = fc.array(permission, { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(role, { maxLength: 3 }), key, end, (grants, from, to) => {
         const roles: Role[] = grants.map((keyPermission, i) => ({ name: `r${i}`, keyPermission }));
         const permit = new Permit(

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   CHECKPOINT_INTERVAL_MS,
@@ -263,7 +263,7 @@ class Cluster {
   }
 }
 
-it('random leader changes and lost entries never expire a lease before the deadline promised to the client', () => {
+it('random leader changes and lost entries never expire a lease before the deadline promised to the client', async () => {
   const op = fc.record({
     wait: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 1_500 })),
     id: fc.bigInt(1n, 3n),
@@ -277,7 +277,7 @@ it('random leader changes and lost entries never expire a lease before the deadl
   });
   let expiries = 0;
   let reduced = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(op, { minLength: 20, maxLength: 150 }), (ops) => {
       const cluster = new Cluster();
       /** The earliest time at which each lease may expire, as promised to its client. */

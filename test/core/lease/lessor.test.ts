@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
 import { encodeLeaseKey } from '../../../core/lease/lease-record.ts';
@@ -268,7 +268,7 @@ describe('persistence', () => {
   });
 });
 
-it('random operations never expire a lease early or miss an expiration', () => {
+it('random operations never expire a lease early or miss an expiration', async () => {
   type Op = { do: 'grant' | 'renew' | 'revoke' | 'lead' | 'follow'; id: number; ttl: number; wait: number };
   const op: fc.Arbitrary<Op> = fc.record({
     do: fc.oneof(
@@ -280,7 +280,7 @@ it('random operations never expire a lease early or miss an expiration', () => {
     wait: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 3_000 })),
   });
   let expiries = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(op, { minLength: 10, maxLength: 120 }), (ops) => {
       const f = createLeader({ expiredRetryIntervalMs: 500 });
       const deadline = new Map<bigint, { at: number; ttl: number; reportedAt: number }>();

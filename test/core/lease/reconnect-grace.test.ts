@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Lessor } from '../../../core/lease/lessor.ts';
 import { GRACE_LEAD_MS_MAX, GRACE_TTLS_MAX, RENEWALS_WITHOUT_GRACE } from '../../../core/lease/reconnect-grace.ts';
@@ -35,12 +35,12 @@ it('keeps the leases of a fleet that reconnects in bursts', () => {
   }
 });
 
-it('never expires a lease early or later than the grace limit, and never revives an expired lease', () => {
+it('never expires a lease early or later than the grace limit, and never revives an expired lease', async () => {
   const count = 5 * RENEWALS_WITHOUT_GRACE;
   const ttls = Array.from({ length: count }, (_, index) => 1 + (index % 20));
   const pause = fc.oneof({ arbitrary: fc.nat(100), weight: 60 }, fc.nat(3_000));
   const steps = fc.array(fc.tuple(pause, fc.nat(count - 1)), { minLength: 400, maxLength: 600 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (renewals) => {
       const { clock, lessor } = newLeader(ttls);
       const bounds = ttls.map((ttl) => ({ fromMs: ttl * 1_000, toMs: (1 + GRACE_TTLS_MAX) * ttl * 1_000 }));

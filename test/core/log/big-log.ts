@@ -76,7 +76,7 @@ export class MultiSegmentLog {
     disk.settle();
     const random = new Prng(256);
     const starts: number[] = [];
-    for (let index = 1, until = Infinity; index < until; ) {
+    for (let index = 1, until = Infinity; index < until;) {
       if (wal.segmentCount > starts.length) starts.push(index);
       if (wal.segmentCount > SEGMENTS) {
         wal.release(starts.splice(0, 2)[1]! - 1);
@@ -113,7 +113,7 @@ export class MultiSegmentLog {
     const disk = this.#disk as unknown as LogDisk;
     const segment = runToCompletion(loadSegment(disk, number));
     const seed = computeFrameSeed(this.#intactRecovery.identity, crc32);
-    for (let from = SEGMENT_HEADER_BYTES; ; ) {
+    for (let from = SEGMENT_HEADER_BYTES; ;) {
       const frame = readFrame(disk, segment, from, seed, undefined);
       if (frame === undefined || frame.header.kind === FrameKind.SEAL) return;
       const view = toDataView(frame.payload);

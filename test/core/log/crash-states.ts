@@ -30,7 +30,7 @@ function splitIntoPieces(operation: DiskOperation, pageBytes: number): Piece[] {
   if (operation.kind !== 'write') return [{ operation, from: 0, to: 0 }];
   const end = operation.offset + operation.bytes.length;
   const pieces: Piece[] = [];
-  for (let from = operation.offset; from < end; ) {
+  for (let from = operation.offset; from < end;) {
     const to = Math.min(end, (Math.floor(from / pageBytes) + 1) * pageBytes);
     pieces.push({ operation, from, to });
     from = to;

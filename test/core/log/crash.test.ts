@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../core/util/prng.ts';
 import { type DiskOperation, MemoryDisk, type SurvivalPredicate } from '../../support/memory-disk.ts';
@@ -62,8 +62,8 @@ describe('crashes', () => {
     expect(images).toBeGreaterThan(scaleRuns(10_000));
   });
 
-  it('never lose acknowledged data across a series of kills, power losses, failed syncs and shutdowns', () => {
-    fc.assert(
+  it('never lose acknowledged data across a series of kills, power losses, failed syncs and shutdowns', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 40 }), fc.constantFrom(512, 4096), (seed, sectorBytes) => {
         const random = new Prng(seed);
         const driver = new WalDriver(new MemoryDisk({ sectorBytes, crc32 }), 4096, random);

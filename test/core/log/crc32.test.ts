@@ -1,5 +1,5 @@
 import { crc32 as zlibCrc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { crc32 } from '../../../core/util/crc32.ts';
 
@@ -9,8 +9,8 @@ describe('crc32', () => {
     expect(crc32(new Uint8Array(0))).toBe(0);
   });
 
-  it('matches zlib, both in one call and incrementally', () => {
-    fc.assert(
+  it('matches zlib, both in one call and incrementally', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(200), (bytes, cut) => {
         expect(crc32(bytes)).toBe(zlibCrc32(bytes));
         const head = bytes.subarray(0, cut);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parsePeerUrls } from '../../../core/membership/peer-urls.ts';
 import {
@@ -171,14 +171,14 @@ it('rejects a membership change that names no member', () => {
   expect(check(buildMembers('V'), {})).toBe('a membership change must name a member');
 });
 
-it('strict checks never allow a change that leaves too few active members for a quorum', () => {
+it('strict checks never allow a change that leaves too few active members for a quorum', async () => {
   const kinds = fc.string({ unit: fc.constantFrom('V', 'V', 'v', 'L'), minLength: 1, maxLength: 7 });
   const change: fc.Arbitrary<Change> = fc.oneof<fc.Arbitrary<Change>[]>(
     fc.constant(add(99n)),
     fc.record({ remove: fc.bigInt(1n, 7n) }),
     fc.record({ promote: fc.bigInt(1n, 7n) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(kinds, fc.uniqueArray(fc.bigInt(2n, 7n)), change, (memberKinds, down, request) => {
       const before = buildMembers(memberKinds);
       const voters = before.members.filter(({ isLearner }) => !isLearner).map(({ ID }) => ID);

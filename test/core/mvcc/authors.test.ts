@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AuthorBlock, BLOCK_REVISIONS } from '../../../core/mvcc/author-block.ts';
 import { AUTHOR_ROW_KEY_RANGE, isAuthorsRow } from '../../../core/mvcc/authors.ts';
@@ -112,8 +112,8 @@ class ModelTestRun {
 }
 
 describe('revision authors', () => {
-  it('are retained while their revision has a key-value pair or tombstone, across compactions, commits and crashes', () => {
-    fc.assert(
+  it('are retained while their revision has a key-value pair or tombstone, across compactions, commits and crashes', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const run = new ModelTestRun();
         for (const each of steps) run.take(each);

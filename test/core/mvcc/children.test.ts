@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ChildrenReader, type ChildrenRequest } from '../../../core/apply/children-reader.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -140,7 +140,7 @@ describe('children', () => {
     expect({ childrenCount: nine.children.length, next: nine.next }).toEqual({ childrenCount: 9, next: '80' });
   });
 
-  it('match the existing keys for any prefix, delimiter and revision', () => {
+  it('match the existing keys for any prefix, delimiter and revision', async () => {
     const part = fc.constantFrom('a', 'b', '/', '-', '\xff', '//');
     const name = fc.array(part, { minLength: 1, maxLength: 5 }).map((parts) => parts.join(''));
     const change = fc.record({ key: name, put: fc.boolean() });
@@ -150,7 +150,7 @@ describe('children', () => {
       back: fc.nat(6),
       most: fc.integer({ min: 1, max: 4 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(change, { maxLength: 40 }),
         fc.array(queryArbitrary, { minLength: 1, maxLength: 6 }),

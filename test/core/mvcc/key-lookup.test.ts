@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { KeyIndex } from '../../../core/mvcc/key-index.ts';
 import { KeyLookup } from '../../../core/mvcc/key-lookup.ts';
@@ -76,8 +76,8 @@ describe('KeySpace', () => {
     return space;
   }
 
-  it('returns the same results when the lookup holds only one key per shard', () => {
-    fc.assert(
+  it('returns the same results when the lookup holds only one key per shard', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         expect(runSteps(restoreKeySpace(new KeyLookup(1)), steps)).toEqual(
           runSteps(restoreKeySpace(new KeyLookup()), steps),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BackendHash } from '../../../core/mvcc/backend-hash.ts';
 import { HASH_SLICE_BYTES, HASH_SLICE_ROWS, type KvHash, type KvHashResult } from '../../../core/mvcc/kv-hash.ts';
@@ -160,7 +160,7 @@ describe('HashKV', () => {
     expect(third.step()).toBe('Compacted');
   });
 
-  it('is equal on all members with the same revision and compact revision, regardless of compaction progress', () => {
+  it('is equal on all members with the same revision and compact revision, regardless of compaction progress', async () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd');
     const op = fc.oneof(
       { weight: 6, arbitrary: fc.record({ puts: fc.uniqueArray(key, { minLength: 1 }), deletes: fc.constant([]) }) },
@@ -168,7 +168,7 @@ describe('HashKV', () => {
       { weight: 2, arbitrary: fc.record({ compact: fc.nat(6) }) },
     );
     const lag = fc.array(fc.nat(3), { minLength: 40, maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(op, { minLength: 5, maxLength: 40 }), lag, fc.nat(39), (ops, slices, crashAt) => {
         const fast = new Fixture();
         const idle = new Fixture();

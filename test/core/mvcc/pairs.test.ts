@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
 import { decodePairHead } from '../../../core/mvcc/pairs.ts';
@@ -32,8 +32,8 @@ function tryRead<T>(read: () => T): T | 'refused' {
 }
 
 describe('the head of a stored key-value pair', () => {
-  it('matches the fields of the fully decoded pair', () => {
-    fc.assert(
+  it('matches the fields of the fully decoded pair', async () => {
+    await fc.assert(
       fc.property(pair, (stored) => {
         const bytes = encode(KeyValue, stored);
         expect(decodePairHead(bytes)).toEqual(decodeHead(bytes));
@@ -41,8 +41,8 @@ describe('the head of a stored key-value pair', () => {
     );
   });
 
-  it('is rejected if and only if the full decode fails', () => {
-    fc.assert(
+  it('is rejected if and only if the full decode fails', async () => {
+    await fc.assert(
       fc.property(pair, fc.nat(700), fc.nat(255), fc.nat(700), (stored, at, byte, length) => {
         const bytes = encode(KeyValue, stored).slice(0, length);
         if (at < bytes.length) bytes[at] = byte;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaleRuns } from '../../support/tier.ts';
 import { Harness } from '../apply/harness.ts';
@@ -49,8 +49,8 @@ const operation = fc.oneof(
 );
 
 describe('store byte counts', () => {
-  it('match the sizes of the live and superseded rows after any history', () => {
-    fc.assert(
+  it('match the sizes of the live and superseded rows after any history', async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 60 }), (operations) => {
         let h = new Harness();
         for (const op of operations) {

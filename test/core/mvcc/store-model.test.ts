@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RevisionEvents } from '../../../core/mvcc/kv-store.ts';
 import { MvccStore } from '../../../core/mvcc/store.ts';
@@ -149,7 +149,7 @@ class ModelTestRun {
   checkEvents(from: number, revisionsMax: number, matches: (key: ByteString) => boolean): void {
     const expected = this.model.events(from, matches);
     const seen: RevisionEvents[] = [];
-    for (let next = from; next <= this.model.currentRevision; ) {
+    for (let next = from; next <= this.model.currentRevision;) {
       const slice = this.store.events(next, revisionsMax, matches);
       expect(slice.next).toBeGreaterThan(next);
       expect(slice.batches.length).toBeLessThanOrEqual(revisionsMax);
@@ -181,8 +181,8 @@ class ModelTestRun {
 }
 
 describe('MvccStore against the model', () => {
-  it('matches after every step, across compactions, commits and crashes', () => {
-    fc.assert(
+  it('matches after every step, across compactions, commits and crashes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 40 }),
         fc.array(fc.record({ key, end, back: fc.integer({ min: -1, max: 30 }), limit: fc.nat(4) }), { minLength: 3 }),
@@ -209,9 +209,9 @@ describe('MvccStore against the model', () => {
     );
   });
 
-  it('survives a crash after any slice of a compaction', () => {
+  it('survives a crash after any slice of a compaction', async () => {
     const history = fc.array(step, { minLength: 10, maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(history, fc.integer({ min: 1, max: 4 }), fc.nat(12), (steps, budget, slices) => {
         const run = new ModelTestRun();
         for (const nextStep of steps) if (nextStep.op !== 'crash') run.take(nextStep);

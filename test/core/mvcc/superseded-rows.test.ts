@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RUN_ROWS, type SupersededRow, SupersededRows } from '../../../core/mvcc/superseded-rows.ts';
 
@@ -9,14 +9,14 @@ function takeAll(rows: SupersededRows): SupersededRow[] {
 }
 
 describe('superseded rows', () => {
-  it('are returned in revision order, regardless of insertion order', () => {
+  it('are returned in revision order, regardless of insertion order', async () => {
     const row = fc.record({
       main: fc.oneof(fc.nat(50), fc.maxSafeNat()),
       sub: fc.oneof(fc.nat(3), fc.nat(2 ** 31)),
       isTombstone: fc.boolean(),
     });
     const unique = fc.uniqueArray(row, { selector: ({ main, sub }) => `${main}_${sub}`, maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(unique, (given) => {
         const rows = new SupersededRows();
         for (const { main, sub, isTombstone } of given) rows.add(main, sub, isTombstone);

@@ -2,7 +2,7 @@
  * Crashes a single member at arbitrary points. It must lose no acknowledged write, and must reapply everything that it
  * had applied before. A crash preserves durable data and possibly some pending writes.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaleRuns } from '../../support/tier.ts';
 import { Bench } from './harness.ts';
@@ -104,13 +104,13 @@ class CrashTestRun {
 }
 
 describe('crashes and restarts of a single member', () => {
-  it('never lose an acknowledged write or change an applied write', () => {
+  it('never lose an acknowledged write or change an applied write', async () => {
     const limits = fc.record({
       catchupEntries: fc.integer({ min: 0, max: 5 }),
       applyEntriesMax: fc.integer({ min: 1, max: 4 }),
       batchBytesMax: fc.constantFrom(1, 60, 1 << 20),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(limits, fc.array(action, { minLength: 20, maxLength: 150 }), (settings, steps) => {
         const run = new CrashTestRun(settings);
         for (const step of steps) run.act(step);

@@ -2,7 +2,7 @@
  * Runs three members under a random schedule of lost, duplicated, delayed and reordered messages, slow disks, crashes
  * and leader changes. Records the results that callers receive, then compares them with what the members applied.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import type { NodeLimits } from '../../../core/node/deps.ts';
 import { SNAPSHOT_IDLE_TICKS } from '../../../core/node/snapshot-sender.ts';

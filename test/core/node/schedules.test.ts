@@ -1,5 +1,5 @@
 /** Uses the random runs from random-run.ts to check that results stay accurate under any network or disk behavior. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { readEnvInteger, scaleRuns } from '../../support/tier.ts';
 import { limits, RandomRun, step } from './random-run.ts';
@@ -7,9 +7,9 @@ import { limits, RandomRun, step } from './random-run.ts';
 const RUN_COUNT = readEnvInteger('NODE_SCHEDULES', scaleRuns(120));
 
 describe('three members under a random schedule', () => {
-  it('apply every request at most once (exactly once on success), and serve reads that see all acknowledged writes', () => {
+  it('apply every request at most once (exactly once on success), and serve reads that see all acknowledged writes', async () => {
     const seen = { done: 0, timeout: 0, installs: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(limits, fc.array(step, { minLength: 50, maxLength: 400, size: 'max' }), (settings, steps) => {
         const run = new RandomRun(settings);
         for (const nextStep of steps) run.act(nextStep);

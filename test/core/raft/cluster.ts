@@ -281,7 +281,7 @@ export class Cluster {
 
   /** Runs until every write is durable and every message is delivered. */
   settle(): void {
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = false;
       for (const { id, raft } of this.members.values()) {
         while (raft.hasReady()) this.ready(id);

@@ -45,7 +45,7 @@ function interceptMessages(cluster: Cluster, matches: (message: Message) => bool
 /** Runs until only messages that satisfy `matches` remain, and returns them. */
 function settleExcept(cluster: Cluster, matches: (message: Message) => boolean): Message[] {
   const held: Message[] = [];
-  for (let moved = true; moved; ) {
+  for (let moved = true; moved;) {
     moved = false;
     for (const { id, raft } of cluster.members.values()) {
       for (; raft.hasReady(); moved = true) cluster.ready(id);

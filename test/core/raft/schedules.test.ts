@@ -281,7 +281,7 @@ class Schedule {
 
   #run(): void {
     const { cluster } = this;
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = false;
       for (const member of this.#members) {
         while (member.raft.hasReady()) this.#processReady(member);

@@ -233,7 +233,7 @@ export class Transcript {
 
   /** Runs until nothing is left to do, except for writes on slow disks. */
   #settle(): void {
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = false;
       for (const { id, raft, writes } of this.#cluster.members.values()) {
         for (; raft.hasReady(); moved = true) this.#processReady(id);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BTree } from '../../../core/util/btree.ts';
 import { scaleRuns } from '../../support/tier.ts';
@@ -36,9 +36,9 @@ function expectTreeMatchesMap(tree: BTree<number>, map: Map<string, number>, fro
 }
 
 describe('BTree', () => {
-  it('matches a sorted map, including range counts, under any sequence of changes', () => {
+  it('matches a sorted map, including range counts, under any sequence of changes', async () => {
     const change = fc.record({ key, value: fc.nat(), remove: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 1500, size: 'max' }), key, key, (changes, from, to) => {
         const tree = new BTree<number>();
         const map = new Map<string, number>();

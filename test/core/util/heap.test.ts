@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { Heap, NOT_IN_HEAP } from '../../../core/util/heap.ts';
@@ -17,13 +17,13 @@ function createHeap(): Heap<Entry> {
 }
 
 describe('Heap', () => {
-  it('returns the smallest item first after any sequence of pushes, updates and removals', () => {
+  it('returns the smallest item first after any sequence of pushes, updates and removals', async () => {
     const step = fc.record({
       op: fc.constantFrom('push', 'pop', 'move', 'remove'),
       at: fc.nat(50),
       pick: fc.nat(1000),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const queue = createHeap();
         const model: Entry[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { Prng } from '../../../core/util/prng.ts';
@@ -19,8 +19,8 @@ describe('Prng', () => {
     expect(() => new Prng(0.5)).toThrow(AssertionError);
   });
 
-  it('stays in range and is evenly distributed', () => {
-    fc.assert(
+  it('stays in range and is evenly distributed', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), fc.integer({ min: 1, max: 2 ** 32 }), (seed, n) => {
         const prng = new Prng(seed);
         for (let i = 0; i < 20; i++) {

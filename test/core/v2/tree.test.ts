@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
 import { EMPTY_BYTES } from '../../../core/util/bytes.ts';
@@ -87,8 +87,8 @@ const keyArbitrary = fc
   .filter((key) => key !== '');
 
 describe('reading the v2 tree', () => {
-  it('matches the tree implied by the keys, both recursively and for a single level', () => {
-    fc.assert(
+  it('matches the tree implied by the keys, both recursively and for a single level', async () => {
+    await fc.assert(
       fc.property(fc.array(keyArbitrary, { maxLength: 25 }), fc.array(keyArbitrary, { maxLength: 5 }), (keys, dirs) => {
         const harness = new Harness();
         for (const key of keys) harness.put(key, 'v');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { IntervalTree, OPEN_END } from '../../../core/watch/interval-tree.ts';
 import { scaleRuns } from '../../support/tier.ts';
@@ -12,7 +12,7 @@ interface Interval {
 }
 
 describe('IntervalTree', () => {
-  it('matches a linear search as ranges are added and removed', () => {
+  it('matches a linear search as ranges are added and removed', async () => {
     const op = fc.record({
       add: fc.oneof({ weight: 3, arbitrary: fc.constant(true) }, fc.constant(false)),
       key,
@@ -20,7 +20,7 @@ describe('IntervalTree', () => {
       pick: fc.nat(),
     });
     let largest = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(op, { maxLength: 150, size: 'max' }), fc.array(key, { maxLength: 5 }), (ops, probes) => {
         const tree = new IntervalTree<number>();
         const all: Interval[] = [];

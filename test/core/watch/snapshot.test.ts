@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaleRuns } from '../../support/tier.ts';
 import type { Harness } from '../apply/harness.ts';
@@ -155,7 +155,7 @@ describe('watches on a follower that installs a snapshot', () => {
     expect(sink.take()).toEqual(['0@3 +a=2:3']);
   });
 
-  it('receive complete and ordered events under any sequence of operations', () => {
+  it('receive complete and ordered events under any sequence of operations', async () => {
     const key = fc.constantFrom('a', 'b', 'c');
     const step = fc.oneof(
       { weight: 6, arbitrary: fc.record({ op: fc.constant('put' as const), key }) },
@@ -172,7 +172,7 @@ describe('watches on a follower that installs a snapshot', () => {
       { weight: 1, arbitrary: fc.record({ op: fc.constant('read' as const) }) },
     );
     const tally = { installs: 0, caughtUp: 0, canceled: 0, events: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 5, maxLength: 50 }), (steps) => {
         const p = new ReplicaPair();
         const { follower } = p;

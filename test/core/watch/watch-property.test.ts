@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
 import { encode } from '../../../core/wire/binary.ts';
@@ -344,8 +344,8 @@ function runClientStep(
   else if (!client.blocked) client.capacity = s.room;
 }
 
-it('delivers every matching event to each watch exactly once and in order', () => {
-  fc.assert(
+it('delivers every matching event to each watch exactly once and in order', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 40, maxLength: 150, size: 'max' }), (steps) => {
       const h = createHarness({
         responseBytesMax: RESPONSE_BYTES_MAX,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { createDefaultMessage, decode, encode, encodeBorrowed } from '../../../core/wire/binary.ts';
@@ -40,8 +40,8 @@ function catchRosterError(action: () => unknown): RosterError {
 describe.each(allTypes.map((type) => [type.name, type] as const))('%s against protobufjs', (_, type) => {
   const oracle = getOracleType(type);
 
-  it('encodes to the same bytes and decodes to the same message', () => {
-    fc.assert(
+  it('encodes to the same bytes and decodes to the same message', async () => {
+    await fc.assert(
       fc.property(arbitraryMessage(type), (message) => {
         const bytes = encode(type, message);
         const oracleBytes = oracle.encode(toOracle(type, message)).finish();
@@ -53,9 +53,9 @@ describe.each(allTypes.map((type) => [type.name, type] as const))('%s against pr
     );
   });
 
-  it('either decodes corrupt input to a message that round-trips, or throws a RosterError', () => {
+  it('either decodes corrupt input to a message that round-trips, or throws a RosterError', async () => {
     const corruptions = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(arbitraryMessage(type), corruptions, fc.nat(), (message, changes, cut) => {
         const bytes = Uint8Array.from(encode(type, message));
         if (bytes.length === 0) return;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { createDefaultMessage, encode } from '../../../core/wire/binary.ts';
@@ -35,8 +35,8 @@ function catchRosterError(action: () => unknown): RosterError {
 }
 
 describe.each(allTypes.map((type) => [type.name, type] as const))('%s', (_, type) => {
-  it('round-trips through JSON', () => {
-    fc.assert(
+  it('round-trips through JSON', async () => {
+    await fc.assert(
       fc.property(arbitraryMessage(type), (message) => {
         const text = toJson(type, message);
         expect(fromJson(type, text)).toEqual(message);
@@ -241,7 +241,7 @@ describe('fromJson', () => {
     );
   });
 
-  it('accepts exactly the values that JSON.parse accepts', () => {
+  it('accepts exactly the values that JSON.parse accepts', async () => {
     const mutatedJson = fc
       .json()
       .chain((text) =>
@@ -249,7 +249,7 @@ describe('fromJson', () => {
           .tuple(fc.nat(text.length), fc.constantFrom('', '{', '}', ',', '"', '\\', '1', 'e', '.', '-', ' ', 't'))
           .map(([index, replacement]) => text.slice(0, index) + replacement + text.slice(index + 1)),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.json(), mutatedJson), (text) => {
         const object = `{"unknown":${text}}`;
         let valid = true;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { AssertionError } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';
@@ -28,8 +28,8 @@ function renderTemplate<T extends object>(template: MessageTemplate<T>, values: 
   return buffer;
 }
 
-it('a template writes the same bytes as the encoder, for any message and value', () => {
-  fc.assert(
+it('a template writes the same bytes as the encoder, for any message and value', async () => {
+  await fc.assert(
     fc.property(arbitraryMessage(WatchResponse), ids, (random, values) => {
       const response = random as unknown as WatchResponse;
       const encoded = values.map((watch_id) => encode(WatchResponse, { ...response, watch_id }));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import * as messages from '../../../core/wire/messages.ts';
 import type { Field, Fields, Kind, MessageType } from '../../../core/wire/schema.ts';

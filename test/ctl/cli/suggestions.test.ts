@@ -1,7 +1,7 @@
 /** Runs suggested commands and exported files through real shells. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { checkExistingData } from '../../../cli/init/existing-data.ts';
 import { renderUnit } from '../../../cli/init/unit.ts';
@@ -41,11 +41,11 @@ afterAll(() => store?.stop());
 
 const ctl = (...args: string[]) => rosterctl(args, { isTerminal: true, env: { ETCDCTL_ENDPOINTS: store.endpoint } });
 
-it.for(['bash', 'zsh', 'sh'])('%s receives every quoted word unchanged', (name, context) => {
+it.for(['bash', 'zsh', 'sh'])('%s receives every quoted word unchanged', async (name, context) => {
   const program = name === 'zsh' ? requirePeers(context, name).zsh : name;
   // dash has no escape syntax for control characters.
   const word = arbitraryString(name === 'sh' ? SHELL_SYNTAX : [...SHELL_SYNTAX, ...INVISIBLE_CHARS, '\udcff']);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word, { minLength: 1, maxLength: 30, size: 'max' }), (words) => {
       const command = `rosterctl ${words.map(quoteShellWord).join(' ')}`;
       expect(command).toMatch(/^[ -~é]*$/);
@@ -66,7 +66,7 @@ async function forHostileNames(scenario: (name: string) => Promise<void>): Promi
   let count = 0;
   const text = fc.oneof(arbitraryString(SHELL_SYNTAX), arbitraryString([...SHELL_SYNTAX, ...INVISIBLE_CHARS]));
   await fc.assert(
-    fc.asyncProperty(text, (suffix) => scenario(`n${++count}.${suffix}`)),
+    fc.property(text, (suffix) => scenario(`n${++count}.${suffix}`)),
     {
       numRuns: scaleRuns(8),
       examples: [[SHELL_SYNTAX.join('')], [[...SHELL_SYNTAX, ...INVISIBLE_CHARS].join('')]],
@@ -204,8 +204,8 @@ it('escapes terminal control characters in reasons and properties', async () => 
   expect((await ctl('config', 'show', '/config/plain/', '-w', 'properties')).stdout).toContain('\\u001b[31m');
 });
 
-it('writes .env lines that both a shell and the importer parse correctly', () => {
-  fc.assert(
+it('writes .env lines that both a shell and the importer parse correctly', async () => {
+  await fc.assert(
     fc.property(arbitraryString([...SHELL_SYNTAX, '\n', 'n']), (value) => {
       const line = formatAssignment('A', value);
       expect(runInShell('sh', `${line}; rosterctl "$A"`)).toEqual([value]);

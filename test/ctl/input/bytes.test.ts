@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { PassThrough, Writable } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { run } from '../../../ctl/cli/run.ts';
@@ -87,7 +87,7 @@ describe('non-UTF-8 bytes', () => {
     const texts = fc.oneof(bytes.map(Buffer.from), fc.string({ unit: 'grapheme', minLength: 1 }).map(Buffer.from));
     const word = texts.filter((text) => !text.includes(0));
     await fc.assert(
-      fc.asyncProperty(word, word, async (key, value) => {
+      fc.property(word, word, async (key, value) => {
         const dashes = Buffer.from('--');
         expect(await runWithRawArgs(Buffer.from('put'), dashes, key, value)).toMatchObject({ code: 0, stderr: '' });
         const { stdout } = await runWithRawArgs(Buffer.from('get'), dashes, key);

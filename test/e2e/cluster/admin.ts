@@ -86,7 +86,7 @@ export class AdminClient {
   /** Reads all keys at `revision` from this member's local state, without contacting the leader. */
   async readAllKeys(revision: number): Promise<RangeResponse['kvs']> {
     const kvs: RangeResponse['kvs'] = [];
-    for (let key = '\0'; ; ) {
+    for (let key = '\0'; ;) {
       const page = await this.#call(methods.range, {
         key,
         range_end: '\0',

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '../../support/ports.ts';
-import { MEMBER_NODE_FLAGS, rosterMain } from '../../support/roster.ts';
+import { rosterMain } from '../../support/roster.ts';
 import { atExit } from './at-exit.ts';
 
 export type ClusterKind = 'roster' | 'etcd';
@@ -176,7 +176,7 @@ export class Member {
     const { kind, name, dataDir, clientPort, peerPort } = this.config;
     const client = `http://127.0.0.1:${clientPort}`;
     const { main = rosterMain } = this.#launchOptions;
-    const roster = main.endsWith('.js') ? [process.execPath, ...MEMBER_NODE_FLAGS, main, 'serve'] : [main, 'serve'];
+    const roster = main.endsWith('.js') ? [process.execPath, main, 'serve'] : [main, 'serve'];
     const program = kind === 'etcd' ? ['etcd'] : roster;
     const locationFlags = [
       '--data-dir',

@@ -4,6 +4,8 @@ import { existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { DOWNLOADS } from '../../support/download-cache.mjs';
+import { findDownload } from '../../support/offline.ts';
 import { atExit } from './at-exit.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
@@ -17,17 +19,17 @@ export interface VersionBuild {
   remove(): void;
 }
 
-/** Whether the commit exists locally. It is missing from source archives and shallow clones. */
+/** Whether the commit and its packages exist locally. It is missing from source archives and shallow clones. */
 export function hasCommit(commit: string): boolean {
   try {
     execFileSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT, stdio: 'ignore' });
-    return true;
   } catch {
     return false;
   }
+  return findDownload('releasedPackages') !== undefined;
 }
 
-/** Compiles the commit using this checkout's node_modules. Each caller gets its own copy. */
+/** Compiles the commit with the packages of the last released version. Each caller gets its own copy. */
 export function buildVersion(commit: string): VersionBuild {
   const dir = mkdtempSync(join(tmpdir(), `roster-${commit}-`));
   const unregisterCleanup = atExit(() => rmSync(dir, { recursive: true, force: true }));
@@ -56,8 +58,8 @@ function compile(commit: string, dir: string): void {
   execFileSync('git', ['archive', '--output', archive, commit], { cwd: ROOT });
   execFileSync('tar', ['-xf', archive, '-C', dir]);
   rmSync(archive);
-  symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'));
-  const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
+  symlinkSync(join(DOWNLOADS.releasedPackages, 'node_modules'), join(dir, 'node_modules'));
+  const tsc = join(dir, 'node_modules/typescript/bin/tsc');
   execFileSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', ...EMIT_ONLY_FLAGS], {
     cwd: dir,
     timeout: BUILD_TIMEOUT_MS,

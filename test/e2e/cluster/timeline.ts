@@ -103,7 +103,7 @@ export class WatchCursor {
 
   /** Records the events from one response. Their revisions must be newer than all previously received revisions. */
   recordEvents(events: readonly Event[]): void {
-    for (let from = 0; from < events.length; ) {
+    for (let from = 0; from < events.length;) {
       const revision = events[from]!.kv!.mod_revision;
       let to = from;
       while (to < events.length && events[to]!.kv!.mod_revision === revision) to++;

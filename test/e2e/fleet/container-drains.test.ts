@@ -83,7 +83,7 @@ describe('a drain by instance ID', () => {
     await ctl(`service drain web ${ID}`);
     await waitFor({ port: replace(), state: 'up' });
     remove('new');
-    await expect.poll(read).toEqual({});
+    await expect.poll(() => read()).toEqual({});
     await ctl(`service resume web ${ID}`);
     expect(await site.ctl(`service resume web ${ID}`)).toMatchObject({ code: 1 });
   });

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
 import { Agent } from 'node:http';
 import { dirname, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { runConfd } from '../../../confd/cli/cli.ts';
@@ -82,10 +82,12 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     const firstSeed = readEnvInteger('FC_SEED', 1);
     const statuses = new Set<number>();
     for (let seed = firstSeed; seed < firstSeed + byTier({ ci: 1, soak: 60 }); seed++) {
-      const [declarations, assigned] = fc.sample(fc.tuple(oracle.declarations, oracle.domains), {
-        seed,
-        numRuns: 1,
-      })[0]!;
+      const [declarations, assigned] = (
+        await fc.sample(fc.tuple(oracle.declarations, oracle.domains), {
+          seed,
+          numRuns: 1,
+        })
+      )[0]!;
       const domains = seed % 2 === 0 ? assigned : {};
       await balancer.clear();
       for (const [id, each] of declarations.entries()) {
@@ -97,7 +99,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
         `${domain}=${services.join()}`,
       ]);
       await balancer.start(['--allow-hostless-routes', ...flags]);
-      for (const { host, url } of fc.sample(oracle.request, { seed, numRuns: 400 })) {
+      for (const { host, url } of await fc.sample(oracle.request, { seed, numRuns: 400 })) {
         const { status, service, url: received } = await balancer.fetch(host, url);
         const expected = oracle.predict(declarations, domains, host, url);
         expect({ status, service, url: received }, `seed ${seed}: ${host} ${url}`).toEqual(expected);

@@ -85,7 +85,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       const answers = new Set<string>();
       const isComplete = () => HOSTS.every((host) => answers.has(`${host}/new`));
       const send = async () => {
-        for (let extra = 0; !isDone || (!isComplete() && extra++ < 100); ) answers.add(await request(httpPort));
+        for (let extra = 0; !isDone || (!isComplete() && extra++ < 100);) answers.add(await request(httpPort));
       };
       await Promise.all([send(), send()]);
       // Caddy can reset a new connection while it reloads.
@@ -123,7 +123,7 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       const answers = new Set<string>();
       let isDone = false;
       const send = async (): Promise<void> => {
-        for (let extra = 0; !isDone || (!answers.has(last) && extra++ < 100); )
+        for (let extra = 0; !isDone || (!answers.has(last) && extra++ < 100);)
           answers.add(await request(httpPort, `${service}.localhost`));
       };
       const load = send();

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -91,7 +91,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     for (let seed = firstSeed; seed < firstSeed + byTier({ quick: 1, ci: 1, soak: 20 }); seed++) {
       await balancer.client.delete('/catalog/hostile', { prefix: true });
       const records = new Map<string, string>();
-      for (const [name, id, routes, fields] of fc.sample(hostileInstance, { seed, numRuns: recordCount }))
+      for (const [name, id, routes, fields] of await fc.sample(hostileInstance, { seed, numRuns: recordCount }))
         records.set(
           Buffer.from(`hostile${name}/${id}`).toString(),
           await balancer.describe('intruder', routes, fields),

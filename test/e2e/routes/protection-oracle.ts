@@ -1,6 +1,6 @@
 /** The rules for snippets in docs/reference/route-rules.md, written naively and without the implementation. */
 import { posix } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as oracle from '../../model/routes/oracle.ts';
 import type { Reply } from './balancer.ts';
 

@@ -1,7 +1,7 @@
 /** No request reaches a protected route without its snippets, in any of the proxies. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
@@ -127,12 +127,12 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     const firstSeed = readEnvInteger('FC_SEED', 1);
     const rules = new Set<string>();
     for (let seed = firstSeed; seed < firstSeed + byTier({ ci: 1, soak: 30 }); seed++) {
-      const declarations = fc.sample(oracle.declarations, { seed, numRuns: 1 })[0]!.map((each) => ({
+      const declarations = (await fc.sample(oracle.declarations, { seed, numRuns: 1 }))[0]!.map((each) => ({
         ...each,
         options: each.options!.map((option) => (clash ? option : option.replace('clash2', 'broken'))),
       }));
       const check = async (phase: string, count: number, appliesOptions = true): Promise<void> => {
-        for (const request of fc.sample(oracle.request, { seed, numRuns: count })) {
+        for (const request of await fc.sample(oracle.request, { seed, numRuns: count })) {
           const reply = await balancer.fetch(request.host, request.url);
           const url = proxy === 'caddy' ? reencode(request.url) : request.url;
           const verdict = oracle.judge(declarations, { ...request, url }, reply, appliesOptions);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DEPTH_MAX, TOO_DEEP_MESSAGE } from '../../../lib/formats/depth.ts';
 import { FormatError } from '../../../lib/formats/format-error.ts';
@@ -55,9 +55,9 @@ describe('parseHcl', () => {
     }
   });
 
-  it('throws only FormatError', () => {
+  it('throws only FormatError', async () => {
     const unit = fc.constantFrom(...'a ={}[],"\\\n#1-'.split(''), 'a = ', '${', '<<a\n', '/*', '*/');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit }), (text) => {
         try {
           parseHcl(text);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { DEADLINE_TICK_MS, DeadlineEntry, DeadlineWheel, parseTimeout } from '../../../lib/grpc/server/deadlines.ts';
 import { scaleRuns } from '../../support/tier.ts';
@@ -22,8 +22,8 @@ afterEach(() => {
 });
 
 describe('DeadlineWheel', () => {
-  it('never expire early, expire at most two ticks late, and never expire once cleared', () => {
-    fc.assert(
+  it('never expire early, expire at most two ticks late, and never expire once cleared', async () => {
+    await fc.assert(
       fc.property(
         fc.array(
           fc.record({

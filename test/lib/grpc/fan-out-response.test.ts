@@ -46,7 +46,7 @@ function buildResponse(value: string): WatchResponse {
 function decodeMessages(client: Client, streamId: number): WatchResponse[] {
   const body = client.body(streamId);
   const all: WatchResponse[] = [];
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const end = at + 5 + body.readUInt32BE(at + 1);
     expect(body[at]).toBe(0);
     all.push(decode(WatchResponse, body, at + 5, end));

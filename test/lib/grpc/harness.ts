@@ -94,7 +94,7 @@ export class GrpcHarness {
   messages(streamId: number): Buffer[] {
     const body = this.client.body(streamId);
     const list: Buffer[] = [];
-    for (let at = 0; at < body.length; ) {
+    for (let at = 0; at < body.length;) {
       const length = body.readUInt32BE(at + 1);
       list.push(body.subarray(at + 5, at + 5 + length));
       at += 5 + length;

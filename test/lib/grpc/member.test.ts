@@ -125,7 +125,7 @@ describe('keepalive', () => {
     const { hostname, port } = new URL(member.url);
     const socket = connectTcp(Number(port), hostname);
     const frames: Buffer[] = [];
-    socket.on('data', (bytes) => frames.push(bytes));
+    socket.on('data', (bytes: Buffer) => frames.push(bytes));
     const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     socket.write(Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1'));
     await closed;

@@ -1,5 +1,5 @@
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssemblyMemory, MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
 import { chooseDecompressor } from '../../../lib/grpc/server/decompress.ts';
@@ -21,13 +21,15 @@ function createCollector(memory = new AssemblyMemory(1 << 30), encoding?: string
 }
 
 describe('MessageReader', () => {
-  it('parses the same messages regardless of how the bytes are split, and releases its memory', () => {
-    fc.assert(
+  it('parses the same messages regardless of how the bytes are split, and releases its memory', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ size: fc.oneof(fc.nat({ max: 12 }), fc.nat({ max: 50_000 })), gzip: fc.boolean() }), {
           maxLength: 8,
         }),
-        fc.infiniteStream(fc.oneof(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 30_000 }))),
+        fc.iterator(fc.oneof(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 30_000 })), {
+          minLength: Number.POSITIVE_INFINITY,
+        }),
         (plans, sizes) => {
           const bodies = plans.map((plan, i) => Buffer.alloc(plan.size, i + 1));
           const framed = plans.map((plan, i) =>
@@ -35,8 +37,8 @@ describe('MessageReader', () => {
           );
           const bytes = Buffer.concat(framed);
           const { messages, memory, reader } = createCollector(undefined, 'gzip');
-          for (let at = 0; at < bytes.length; ) {
-            const end = Math.min(bytes.length, at + sizes.next().value);
+          for (let at = 0; at < bytes.length;) {
+            const end = Math.min(bytes.length, at + sizes.next().value!);
             reader.push(bytes, at, end);
             at = end;
           }

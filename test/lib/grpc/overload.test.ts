@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, it } from 'vitest';
 import { rpcs } from '../../../core/rpc/table.ts';
 import {
@@ -51,7 +51,7 @@ it('runs every request once and in order, and limits the work per event loop tur
   const costMax = 3;
   const turns = fc.array(fc.array(fc.nat(costMax), { maxLength: 200, size: 'max' }));
   await fc.assert(
-    fc.asyncProperty(turns, async (arrivals) => {
+    fc.property(turns, async (arrivals) => {
       let [nowMs, count] = [0, 0];
       const queue = new RequestQueue(() => nowMs);
       const done: number[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BadPatternError, compileGlob, GLOB_CACHE_MAX } from '../../../lib/text/glob.ts';
 import { scaleRuns } from '../../support/tier.ts';
@@ -61,9 +61,9 @@ describe('glob', () => {
     expect(() => compileGlob(pattern)).toThrow(BadPatternError);
   });
 
-  it('agrees with the equivalent regular expression', () => {
+  it('agrees with the equivalent regular expression', async () => {
     const word = (...alphabet: string[]) => fc.string({ unit: fc.constantFrom(...alphabet), maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(word('a', 'b', '/', '*', '?'), word('a', 'b', '/'), (pattern, text) => {
         const source = pattern.replaceAll('*', '[^/]*').replaceAll('?', '[^/]');
         expect(compileGlob(pattern).match(text)).toBe(new RegExp(`^${source}$`).test(text));

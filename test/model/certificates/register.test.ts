@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   knowsVersion,
@@ -46,7 +46,7 @@ const triples = (source: typeof belowLimits) =>
     [State, State, State]
   >;
 
-it('merges commutatively and idempotently, within the limits', () => {
+it('merges commutatively and idempotently, within the limits', async () => {
   const property = fc.property(triples(histories(ALL, 8, 120)), ([a, b]) => {
     const merged = merge(a, b);
     expect(merged).toEqual(merge(b, a));
@@ -54,24 +54,24 @@ it('merges commutatively and idempotently, within the limits', () => {
     expect(merged.retired.length).toBeLessThanOrEqual(RETIRED_MAX);
     expect(merged.rivals.length).toBeLessThanOrEqual(RIVALS_MAX);
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
-it('merges associatively below the limits', () => {
+it('merges associatively below the limits', async () => {
   const property = fc.property(triples(belowLimits), ([a, b, c]) => {
     expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
-it('keeps its value when an earlier state is replayed', () => {
+it('keeps its value when an earlier state is replayed', async () => {
   const property = fc.property(belowLimits, ({ lines }) => {
     for (const line of lines) {
       const latest = line.at(-1)!;
       for (const earlier of line) expect(merge(latest, earlier).current).toEqual(latest.current);
     }
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
 it('keeps the latest of more renewals than it can list', () => {
@@ -82,9 +82,9 @@ it('keeps the latest of more renewals than it can list', () => {
   for (const earlier of states) expect(merge(latest, earlier).current).toEqual(latest.current);
 });
 
-it('never becomes empty without a deletion', () => {
+it('never becomes empty without a deletion', async () => {
   const property = fc.property(triples(histories(['write', 'merge'], RIVALS_MAX + 1, 60)), ([a, b]) => {
     expect(merge(a, b).current === undefined).toBe(a.current === undefined && b.current === undefined);
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });

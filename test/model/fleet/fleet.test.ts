@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { buildFleet } from '../../../model/fleet/fleet.ts';
 import {
@@ -105,9 +105,9 @@ describe('nodes', () => {
     ]);
   });
 
-  it('round-trips any node key', () => {
+  it('round-trips any node key', async () => {
     const name = fc.string({ minLength: 1, unit: 'grapheme' });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ node: name, process: name, isLiveness: fc.boolean() }), (key) => {
         expect(parseNodeKey(formatNodeKey(key))).toEqual(key);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { readHoldAttribute } from '../../../client/registration/hold-attribute.ts';
 import { CatalogState, type LostMarker, parseRegistration } from '../../../model/holds/catalog-state.ts';
@@ -487,8 +487,8 @@ describe('after a restore or rebuild', () => {
   });
 });
 
-it('keeps a tagged instance listed through expiry and re-registration, for any interleaving of the three watches', () => {
-  fc.assert(
+it('keeps a tagged instance listed through expiry and re-registration, for any interleaving of the three watches', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(2), { minLength: 30, maxLength: 30 }), (order) => {
       const reader = new Reader().register('a', { tags: ['blue'] });
       const details = { tags: ['blue'], lease: 'x' };
@@ -554,9 +554,9 @@ describe('a saved catalog', () => {
     expect(restart(new Reader('ab').expire('ab')).mark('b').list()).toBe('b*');
   });
 
-  it('is rejected or restored without throwing when any one field is corrupted', () => {
+  it('is rejected or restored without throwing when any one field is corrupted', async () => {
     const text = JSON.stringify(toSavedCatalog(new Reader('abc').expire('ab').state, 9, 1));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(150), fc.jsonValue(), (target, replacement) => {
         let index = 0;
         const saved = parseSavedCatalog(JSON.parse(text, (_key, value) => (index++ === target ? replacement : value)));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { APPLY_WINDOW_MS, CanaryMonitor } from '../../../model/releases/canary-monitor.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
@@ -51,9 +51,9 @@ it('fails on the first fault after the apply window has passed', () => {
   expect(verdicts).toEqual(['restarted', 'vanished', 'unhealthy']);
 });
 
-it('reports a canary as healthy only while a single process has run the release without a fault', () => {
+it('reports a canary as healthy only while a single process has run the release without a fault', async () => {
   const state = fc.constantFrom('a1', 'a2', 'a2', 'a2!', '-', 'b1', 'b2', 'b2', 'b2!');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(state, { minLength: 1, maxLength: 8 }), (states) => {
       const [, since] = /^healthy since (\d+)/.exec(evaluateStates(states.join(' '))) ?? [];
       if (since !== undefined) expect([...new Set(states.slice(Number(since)))].join()).toMatch(/^.2$/);

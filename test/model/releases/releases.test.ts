@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { isCanary, selectCanaries } from '../../../model/releases/canary.ts';
@@ -111,11 +111,11 @@ function publish(store: Map<string, string>, step: 'release' | 'promote' | 'abor
   write(step === 'promote' ? preparePromotion(after, record({}), []) : prepareAbort(after, record({})));
 }
 
-it('keeps the newest releases and both fallbacks, whether canaries are promoted or aborted', () => {
+it('keeps the newest releases and both fallbacks, whether canaries are promoted or aborted', async () => {
   const step = fc.constantFrom('release' as const, 'promote' as const, 'abort' as const);
   // Includes long runs of aborted canaries.
   const steps = fc.array(fc.tuple(step, fc.integer({ min: 1, max: 70 })), { minLength: 1, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const store = new Map<string, string>();
       for (const action of all.flatMap(([kind, times]) => Array<typeof kind>(times).fill(kind))) publish(store, action);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { isFinished, listRows } from '../../../model/rollout-status/rows.ts';
@@ -57,13 +57,13 @@ it.each([
   expect(listRows(TARGET, reports)).toMatchObject([{ name: 'a', state }]);
 });
 
-it('has one row per process, and calls none of them updated unless all of its records are current', () => {
+it('has one row per process, and calls none of them updated unless all of its records are current', async () => {
   const record = fc.record({ state: fc.constantFrom(...MEMBER_STATES), stamps: fc.constantFrom(OLD, NEW) });
   const process = fc.record({
     instance: fc.constantFrom('a', 'b'),
     own: fc.array(record, { minLength: 1, maxLength: 2 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(process, { maxLength: 4 }), (processes) => {
       const records = processes.map(({ instance, own }, index) =>
         own.map((fields) => createMember({ ...fields, instance, processKey: String(index) })),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   ANSWER_MS,
@@ -30,8 +30,8 @@ const peers = fc.array(
   }),
 );
 
-it('permits a turn only on recent answers, and reaches a decision if the called members answer', () => {
-  fc.assert(
+it('permits a turn only on recent answers, and reaches a decision if the called members answer', async () => {
+  await fc.assert(
     fc.property(peers, fc.nat(5), (fields, required) => {
       let all = fields.map(({ availability, call }, index): Peer => {
         const member = { ...MEMBER, instance: `${index}`, availability };

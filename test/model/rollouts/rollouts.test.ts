@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeUtf8 } from '../../../model/byte-text.ts';
 import { parseReport } from '../../../model/releases/subscribers.ts';
@@ -19,9 +19,9 @@ const group = fc.oneof(prefix, fc.string({ minLength: 1, unit: 'grapheme' }));
 const section = fc.constantFrom(...(Object.keys(SECTIONS) as Section[]));
 
 describe('stamps', () => {
-  it('match only if the keys are identical, for any sequence of puts and deletes', () => {
+  it('match only if the keys are identical, for any sequence of puts and deletes', async () => {
     const writes = fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.boolean()), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(writes, (operations) => {
         const keys = new Map<string, number>();
         const states = operations.map(([key, isPut], index) => {
@@ -44,8 +44,8 @@ describe('stamps', () => {
 });
 
 describe('rollout records', () => {
-  it('have keys that identify their group, and match no configuration when parsed as reports', () => {
-    fc.assert(
+  it('have keys that identify their group, and match no configuration when parsed as reports', async () => {
+    await fc.assert(
       fc.property(fc.record({ prefix, group }), section, (name, section) => {
         const key = `${formatGroupPrefix(name)}${SECTIONS[section]}id`;
         expect(parseRecordKey(key)).toEqual({ ...name, section, name: 'id' });
@@ -60,7 +60,7 @@ describe('rollout records', () => {
     );
   });
 
-  it('count each process once, whichever of them holds the shared name under each prefix', () => {
+  it('count each process once, whichever of them holds the shared name under each prefix', async () => {
     const name = { prefix: '/config/web/', group: 'web' };
     const processes = ['p0', 'p1', 'p2'];
     const directories = [
@@ -68,7 +68,7 @@ describe('rollout records', () => {
       ...['/config/a/', '/config/b/'].map((prefix) => formatGroupPrefix({ ...name, prefix }) + SECTIONS.readers),
     ];
     const holders = fc.array(fc.constantFrom(...processes), { minLength: 3, maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.shuffledSubarray(directories, { minLength: 1 }), holders, (visible, holders) => {
         const rollout = { ...name, instance: 'host', state: 'current', availability: 'serving', stamps: {} };
         const entries = visible.flatMap((directory, index) =>
@@ -83,7 +83,7 @@ describe('rollout records', () => {
     );
   });
 
-  it('are skipped if they are damaged', () => {
+  it('are skipped if they are damaged', async () => {
     const name = { prefix: '/config/web/', group: 'web' };
     const change = { track: 'id', revision: 1, stamps: {}, releases: {} };
     const valid = {
@@ -97,7 +97,7 @@ describe('rollout records', () => {
       change,
     };
     const field = fc.constantFrom('instance', 'change', 'state', 'stamps', 'reason', 'halt', 'previous');
-    fc.assert(
+    await fc.assert(
       fc.property(section, field, fc.jsonValue(), (section, field, value) => {
         const key = `${formatGroupPrefix(name)}${SECTIONS[section]}id`;
         const text = encodeUtf8(JSON.stringify({ rollout: { ...valid, [field]: value } }));

@@ -1,5 +1,5 @@
 /** The rules of docs/reference/route-rules.md, written naively and without the implementation, and input generators. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export interface Declaration {
   readonly service: string;

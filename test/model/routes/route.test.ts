@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isForbiddenAddress } from '../../../lib/net/forbidden-address.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
@@ -71,8 +71,8 @@ describe('the grammar', () => {
     expect(parseRoute(text)).toEqual({ reason: expect.stringContaining(reason) });
   });
 
-  it('accepts only text that needs no quoting, and reads its own output', () => {
-    fc.assert(
+  it('accepts only text that needs no quoting, and reads its own output', async () => {
+    await fc.assert(
       fc.property(fc.oneof(validRoute, hostileRoute), (text) => {
         const route = parseRoute(text);
         if (route instanceof InvalidRecord) return;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { groupBy } from '../../../model/grouping.ts';
 import { collectClaims, type RoutedInstance } from '../../../model/routes/claims.ts';
@@ -42,9 +42,9 @@ function select(sites: readonly Site[], host: string, path: string) {
   return site && [...site.own, ...site.inherited].find(({ route }) => isWithinPath(route.path, path));
 }
 
-it('selects the service that the rules select, with any domain assignment', () => {
+it('selects the service that the rules select, with any domain assignment', async () => {
   const requests = fc.array(oracle.request, { minLength: 40, maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(oracle.declarations, oracle.domains, requests, (declarations, domains, all) => {
       const registrations = declarations.map((each) => ({
         service: each.service,

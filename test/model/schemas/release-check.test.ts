@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { findDirectoryViolation, findViolation } from '../../../lib/formats/schema/check.ts';
 import type { DirectoryNode } from '../../../lib/formats/schema/evaluate.ts';
@@ -34,9 +34,9 @@ function toDirectory(data: object): DirectoryNode {
   return { children: new Map(children), external: new Set() };
 }
 
-it("validates a release's keys the same way as the equivalent single-value document", () => {
+it("validates a release's keys the same way as the equivalent single-value document", async () => {
   const verdicts = new Set<boolean>();
-  fc.assert(
+  await fc.assert(
     fc.property(rules, document, (own, data) => {
       const schema = new Schema({ properties: { v: own } }, KEY_SYNTAX);
       const isValid = findViolation(schema, 'v', JSON.stringify(data)) === undefined;

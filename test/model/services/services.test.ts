@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
@@ -10,14 +10,14 @@ import { parseOverride, serializeOverride } from '../../../model/services/overri
 import { scaleRuns } from '../../support/tier.ts';
 import { generateSingleMutations } from '../mutations.ts';
 
-it('accepts the addresses that net.isIP accepts, except those with a zone', () => {
+it('accepts the addresses that net.isIP accepts, except those with a zone', async () => {
   const piece = fc.constantFrom(...':|::|.|0|00|1|255|256|a|F|g|abcd|12345|1.2.3.4|%eth0| |\n|'.split('|'));
   const valid = fc.oneof(fc.ipV4(), fc.ipV4Extended(), fc.ipV6());
   const edited = fc
     .tuple(valid, fc.nat(45), fc.nat(5), piece)
     .map(([ip, at, length, inserted]) => ip.slice(0, at) + inserted + ip.slice(at + length));
   const joined = fc.array(piece).map((pieces) => pieces.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(valid, edited, joined),
       (text) => isInstanceAddress(text) === (isIP(text) !== 0 && !text.includes('%')),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../lib/log/log.ts';
 import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
@@ -23,7 +23,7 @@ const BY_ADDRESS: Layout = {
 };
 const ignore = (): void => {};
 
-it('matches a full recomputation of services, entries and records after any changes', () => {
+it('matches a full recomputation of services, entries and records after any changes', async () => {
   const step = fc.tuple(
     fc.array(change, { minLength: 1, maxLength: 3 }),
     fc.constantFrom(LAYOUTS, LAYOUTS, LAYOUTS, [...LAYOUTS, BY_ADDRESS]),
@@ -51,7 +51,7 @@ it('matches a full recomputation of services, entries and records after any chan
       expect(reports.listDesired()).toEqual(fresh.listDesired());
     }
   });
-  fc.assert(property, { numRuns: Math.max(20, scaleRuns(100)) });
+  await fc.assert(property, { numRuns: Math.max(20, scaleRuns(100)) });
 });
 
 it('stops applying the override of a former ID when another group defines that ID', () => {
@@ -64,7 +64,7 @@ it('stops applying the override of a former ID when another group defines that I
   expect(state.liveServices().get('web/h1:a:81')?.state).toBe('up');
 });
 
-it('damps changed services as it damps all services', () => {
+it('damps changed services as it damps all services', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const step = fc.tuple(
@@ -83,7 +83,7 @@ it('damps changed services as it damps all services', () => {
     }
     vi.clearAllTimers();
   });
-  fc.assert(property, { numRuns: Math.max(20, scaleRuns(100)) });
+  await fc.assert(property, { numRuns: Math.max(20, scaleRuns(100)) });
 });
 
 it('reports unknown changes to a cursor that has fallen too far behind', () => {

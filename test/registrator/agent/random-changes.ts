@@ -1,5 +1,5 @@
 /** Random changes to an agent's desired state, drawn from so few names that they often conflict. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { HostCheck } from '../../../model/services/instance.ts';
 import type { Override } from '../../../model/services/override.ts';
 import type { DesiredState } from '../../../registrator/agent/desired/desired.ts';

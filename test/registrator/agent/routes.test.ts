@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Client, connect } from '../../../client/index.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
@@ -163,7 +163,7 @@ it('validate fails on an invalid route, but counts its service as valid', async 
 });
 
 it('exec stores the routes of its flags, however hostile, and not those of ROSTER_ROUTE', async () => {
-  const routes = ['a b', 'a.test/api:strip', ...fc.sample(hostileRoute, 20)];
+  const routes = ['a b', 'a.test/api:strip', ...(await fc.sample(hostileRoute, { numRuns: 20 }))];
   const [signals, log] = [new EventEmitter(), createRecordingLog()];
   const script = "require('node:net').createServer().listen(Number(process.env.PORT), '127.0.0.1')";
   const flags = ['--endpoints', store.endpoint, '--ip', '127.0.0.1', '--name', 'app', '--port', '0'];
@@ -192,17 +192,12 @@ describe('client.register', () => {
 
   it('stores the same routes as the agent, however hostile', async () => {
     const { library } = openClient();
-    const property = fc.asyncProperty(
-      acceptedHostileName,
-      acceptedHostileName,
-      hostileRoutes,
-      async (name, id, routes) => {
-        const registration = await library.register(name, { id, port: 80, address: '10.0.0.7', routes });
-        const stored = await readRoutes(name);
-        await registration.close();
-        expect(stored).toEqual([declareRoutes(routes).routes]);
-      },
-    );
+    const property = fc.property(acceptedHostileName, acceptedHostileName, hostileRoutes, async (name, id, routes) => {
+      const registration = await library.register(name, { id, port: 80, address: '10.0.0.7', routes });
+      const stored = await readRoutes(name);
+      await registration.close();
+      expect(stored).toEqual([declareRoutes(routes).routes]);
+    });
     await fc.assert(property, { numRuns: scaleRuns(20) });
   });
 

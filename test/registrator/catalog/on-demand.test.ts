@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
@@ -66,7 +66,7 @@ it('gives DNS and xDS clients the same answers as the full catalog', async () =>
     host: fc.nat(3),
     isAsked: fc.boolean(),
   });
-  for (const { name, id, host, isAsked } of fc.sample(step, { seed: 1, numRuns: 80 })) {
+  for (const { name, id, host, isAsked } of await fc.sample(step, { seed: 1, numRuns: 80 })) {
     const key = `/services/${name}/${id}`;
     await (host === 0 ? client.delete(key) : client.put(key, `10.0.${id}.${host}:80`));
     if (!isAsked) continue;

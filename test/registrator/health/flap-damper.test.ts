@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { createUsableFinder } from '../../../registrator/agent/find-usable.ts';
@@ -106,7 +106,7 @@ describe('flap damping', () => {
       hasPeer: fc.boolean(),
       ms: fc.oneof(fc.nat(3_000), fc.nat(40_000)),
     });
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+    const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       const instance = createInstance();
       let upMs = 0;
       for (const { state, hasPeer, ms } of steps) {

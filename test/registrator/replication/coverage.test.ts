@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { WriteCoverage } from '../../../registrator/replication/coverage.ts';
 
@@ -23,7 +23,7 @@ it('does not mistake a backup from before a rebuild for a write', () => {
   expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, true]);
 });
 
-it('lets a replica become leader only with the most recently written copy', () => {
+it('lets a replica become leader only with the most recently written copy', async () => {
   const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
     const coverage = new WriteCoverage();
     const versions = { kubernetes: 1, written: 0, copy: 0, store: 0, backup: 0, matched: -1 };
@@ -39,5 +39,5 @@ it('lets a replica become leader only with the most recently written copy', () =
       expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([versions.matched === written, store < written]);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

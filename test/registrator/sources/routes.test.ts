@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { boundRouteList, declareRoutes } from '../../../model/routes/declaration.ts';
 import { isProtected } from '../../../model/routes/options.ts';
@@ -86,7 +86,7 @@ const readBack = (service: AgentService) =>
 describe('every source', () => {
   it('registers the service and stores the same routes, however hostile', async () => {
     const declarations = fc.record({ name: acceptedHostileName, id: acceptedHostileName, routes: hostileRoutes });
-    const property = fc.asyncProperty(declarations, async (declaration) => {
+    const property = fc.property(declarations, async (declaration) => {
       const { routes } = declareRoutes(declaration.routes);
       for (const [source, read] of Object.entries(SOURCES)) {
         const stored = (await read(declaration)).map(readBack).map((each) => [each.name, each.routes]);
@@ -104,7 +104,7 @@ describe('every source', () => {
     expect(serializeInstance('json', none!)).not.toContain('"routes"');
   });
 
-  it('never changes which routes are valid by bounding them', () => {
+  it('never changes which routes are valid by bounding them', async () => {
     expect(LONGEST_ROUTE.length).toBeLessThan(ROUTE_CHARS_MAX);
     const property = fc.property(hostileRoutes, (texts) => {
       const { routes } = declareRoutes(texts);
@@ -118,7 +118,7 @@ describe('every source', () => {
       if (!routes?.some((text) => text.includes(',')))
         expect(declareRoutes([boundRouteList(texts.join())]).routes).toEqual(routes);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 });
 

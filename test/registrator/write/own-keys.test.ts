@@ -236,7 +236,7 @@ describe('a restart with a state directory', () => {
       expect(await read()).toEqual(before);
       expect(await listKeys(READS_PREFIX)).toEqual([]);
       set([service('web')]);
-      await expect.poll(listKeys).toHaveLength(1);
+      await expect.poll(() => listKeys()).toHaveLength(1);
       await stop();
       expect(await listKeys()).toEqual([]);
     },

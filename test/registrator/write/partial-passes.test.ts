@@ -1,5 +1,5 @@
 /** Covers the passes that compare only the keys that have changed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import type { MarkerClient } from '../../../client/registration/marker-writer.ts';
@@ -77,7 +77,7 @@ async function listMarkers(): Promise<string[]> {
 
 it('writes the keys and hold markers that a full recomputation yields, after any changes', async () => {
   const steps = fc.array(fc.array(change, { minLength: 1, maxLength: 3 }), { minLength: 15, maxLength: 20 });
-  const property = fc.asyncProperty(steps, async (batches) => {
+  const property = fc.property(steps, async (batches) => {
     const { state, announced, reconciler } = await start();
     try {
       for (const batch of batches) {

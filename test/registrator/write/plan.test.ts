@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type LeaseLookup, planWrites, type StoredPair, toBatches } from '../../../registrator/write/plan.ts';
 import { BATCH_KEYS_MAX } from '../../../registrator/write/registries/registry.ts';
@@ -19,8 +19,8 @@ const pair: fc.Arbitrary<StoredPair> = fc.record({
 const map = <T>(values: fc.Arbitrary<T>) => fc.array(fc.tuple(key, values)).map((entries) => new Map(entries));
 
 describe('write planning', () => {
-  it('converges on the desired state without touching foreign keys, and then plans no further writes', () => {
-    fc.assert(
+  it('converges on the desired state without touching foreign keys, and then plans no further writes', async () => {
+    await fc.assert(
       fc.property(map(value), map(pair), (desired, stored) => {
         const after = new Map(stored);
         const desiredEntries = new Map([...desired].map(([name, text]) => [name, { value: text }]));

@@ -1,5 +1,5 @@
 /** Verifies that each checker reports violations and accepts correct behavior. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -321,7 +321,7 @@ describe('isLinearizable()', () => {
     expect(isLinearizable(steps(pending, [2, 3, read('a')], [4, 5, put('b')], [6, 7, read('a')]))).toBe(false);
   });
 
-  it('agrees with a brute-force search of all orderings', () => {
+  it('agrees with a brute-force search of all orderings', async () => {
     const action = fc.oneof(
       fc.constantFrom('a', 'b').map(put),
       fc.constantFrom('a', 'b', undefined).map(read),
@@ -334,7 +334,7 @@ describe('isLinearizable()', () => {
       .record({ action, calledAt: fc.integer({ min: 0, max: 20 }), lasts: fc.integer({ min: 0, max: 8 }) })
       .map((s): Step => ({ action: s.action, calledAt: s.calledAt, returnedAt: s.calledAt + s.lasts + 0.5 }));
     const seen = { yes: 0, no: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 5 }), (history) => {
         const expected = hasValidOrder(history, undefined);
         seen[expected ? 'yes' : 'no']++;

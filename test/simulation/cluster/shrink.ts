@@ -62,7 +62,7 @@ export async function shrink(
   let settings: SettingsOverride = task.settings ?? {};
   let outcome = failed;
   let runs = 0;
-  for (let found = true; found; ) {
+  for (let found = true; found;) {
     found = false;
     for (const change of generateSimplifications({ ...deriveSettings(task.seed), ...settings })) {
       if (runs >= SHRINK_RUNS_MAX) return { settings, outcome, runs };

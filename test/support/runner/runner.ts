@@ -57,8 +57,8 @@ export default class Runner extends TestRunner {
     for (const error of suite.result?.errors ?? []) explainTimeout(error);
     if (suite === suite.file) {
       suite.meta.cpuMs = readCpuTimeMs() - this.#cpuAtStartMs;
-      // Vitest kills its workers, so they would never save the cache. Node.js 20 has none.
-      (module as { flushCompileCache?(): void }).flushCompileCache?.();
+      // Vitest kills its workers, so they would never save the cache.
+      module.flushCompileCache();
     }
     await super.onAfterRunSuite(suite);
   }

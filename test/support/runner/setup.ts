@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readEnvInteger, scaleRuns } from '../tier.ts';
 import './equal-bytes.ts';
 

@@ -9,13 +9,7 @@ import { type Expression, type FilterComparison, FilterError, parseFilter } from
 
 /** The type of a field. */
 type Field =
-  | 'text'
-  | 'int'
-  | 'bool'
-  | 'texts'
-  | { readonly values: Field }
-  | { readonly each: FilterFields }
-  | FilterFields;
+  'text' | 'int' | 'bool' | 'texts' | { readonly values: Field } | { readonly each: FilterFields } | FilterFields;
 
 /** Describes an object's fields. `values` denotes a map with arbitrary keys, and `each` denotes a list of objects. */
 export interface FilterFields {

@@ -82,7 +82,7 @@ export class ChangeTracker {
   ): Promise<number | undefined> {
     this.#runLoop ??= this.#run();
     const endMs = performance.now() + timeoutMs;
-    for (let from = index; ; ) {
+    for (let from = index; ;) {
       const change = await this.#waitForNext(span, from, endMs - performance.now(), signal);
       if (change === undefined || change.isKnown || span.isPrefix) return change?.revision;
       // A key's index can be much older than the retained history, so check the key itself.

@@ -154,7 +154,7 @@ function requireKeyName(context: Context): string {
 
 function rejectConflictingFlags({ req }: Context, modes: Readonly<Record<string, string | undefined>>): void {
   if (Object.values(modes).filter((mode) => mode !== undefined).length < 2) return;
-  const query = new URLSearchParams(req.query());
+  const query = new URLSearchParams(req.query() as Record<string, string>);
   query.sort();
   throw new RequestError(400, `Conflicting flags: ${query}`);
 }

@@ -1,5 +1,5 @@
 /** Checks include files, host groups and HAProxy's map against the plain rule: the first matching site and route win. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { groupSites, PATTERN_CHARS_MAX } from '../../../../confd/proxies/common/host-groups.ts';
 import { applyIncludes } from '../../../../confd/proxies/common/sites.ts';
@@ -33,14 +33,14 @@ const findFirst = <T extends { pattern: string }>(items: readonly T[], name: str
 const findRoute = (site: ReturnType<typeof buildSites>[number] | undefined, url: string) =>
   site?.routes.find(({ pattern }) => new RegExp(`^${pattern}(/|$)`).test(url));
 
-it('never changes the route of a request, and applies exactly the include files that match its host', () => {
+it('never changes the route of a request, and applies exactly the include files that match its host', async () => {
   const inputs = fc.record({
     routes: fc.array(route, { maxLength: 12 }),
     domain: fc.option(host),
     files: fc.array(fc.tuple(fc.oneof(routeHost, fc.constant('all-hosts')), fc.boolean()), { maxLength: 5 }),
     requests: fc.array(fc.tuple(host, path), { minLength: 30, maxLength: 30 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(inputs, ({ routes, domain, files, requests }) => {
       const plain = buildSites(
         routes.map((parts) => parts.join('')),

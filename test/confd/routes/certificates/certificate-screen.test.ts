@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { CertificateScreen } from '../../../../confd/routes/certificates/certificate-screen.ts';
 
@@ -15,7 +15,7 @@ it('accepts a certificate a few seconds after a check has failed for another rea
 
 it('finds exactly the certificates that the proxy rejects, and asks about each only once', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.boolean(), { maxLength: 40 }), async (verdicts) => {
+    fc.property(fc.array(fc.boolean(), { maxLength: 40 }), async (verdicts) => {
       const pems = verdicts.map((isBad, at) => `${isBad ? 'bad' : 'good'} ${at}`);
       let checks = 0;
       const check = async (batch: readonly string[]) => {

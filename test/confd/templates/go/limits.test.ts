@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../../../lib/go-template/budget.ts';
 import { GoTemplateError } from '../../../../lib/go-template/errors.ts';
@@ -96,8 +96,8 @@ const fragment = fc.oneof(
 );
 
 describe('a random template', () => {
-  it('either renders or fails with a line and column number', () => {
-    fc.assert(
+  it('either renders or fails with a line and column number', async () => {
+    await fc.assert(
       fc.property(fc.array(fragment, { maxLength: 12 }), (pieces) => {
         const template = pieces.join('');
         try {

@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client, type KeyValue } from '../../../../client/index.ts';
 import { createDefaultMessage } from '../../../../core/wire/binary.ts';
@@ -42,7 +42,7 @@ describe('the export format', () => {
     const pair = fc.record({ key: octets.filter(({ length }) => length > 0), value: octets, lease });
     const pairs = fc.uniqueArray(pair, { selector: ({ key }) => key.toString('latin1') });
     await fc.assert(
-      fc.asyncProperty(pairs, async (list) => {
+      fc.property(pairs, async (list) => {
         const kvs: KeyValue[] = list
           .map((item) => ({ ...createDefaultMessage(KeyValueType), ...item, key: item.key.toString('latin1') }))
           .sort((a, b) => (a.key < b.key ? -1 : 1));

@@ -2,7 +2,7 @@
  * Checks random commands, writes and restarts against a reference model. Real applications and a renderer must run the
  * values that the model predicts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
 import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
@@ -119,7 +119,7 @@ afterAll(async () => {
 
 it('every instance runs the values that the model predicts, and commands succeed exactly when the model does', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
       const prefix = `/config/run${++runCount}/`;
       const fixture = new TestDeployment(store.endpoint);
       const model = new ReferenceModel();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { describeUnreachable } from '../../../../ctl/commands/services/unreachable.ts';
 import { type Column, formatColumns } from '../../../../ctl/output/columns.ts';
@@ -12,7 +12,7 @@ const COLUMNS: Column<string[]>[] = ['ID', 'NODE', 'ADDRESS', 'TAGS', 'DETAIL'].
   isOptional: index > 0,
 }));
 
-it('fits a table in 80 columns without truncating an ID or emitting a control character', () => {
+it('fits a table in 80 columns without truncating an ID or emitting a control character', async () => {
   const unit = fc.constantFrom('a', 'b', ' ', '\u001b', '\n', '\u009b', '\u202e');
   const text = (maxLength: number) => fc.string({ unit, maxLength, size: 'max' });
   const row = fc.tuple(
@@ -22,7 +22,7 @@ it('fits a table in 80 columns without truncating an ID or emitting a control ch
     text(100),
     text(300),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(row, { minLength: 1 }), (rows) => {
       const lines = formatColumns(COLUMNS, rows, 80);
       expect(lines.filter((line) => line.length > 80 || /[^ -~]/.test(line))).toEqual([]);

@@ -1,5 +1,5 @@
 /** Tests converting configuration files to keys, without a store. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stringify as toToml } from 'smol-toml';
 import { describe, expect, it } from 'vitest';
 import { stringify as toYaml } from 'yaml';
@@ -19,7 +19,7 @@ const flattenToKeys = (file: string, text: string | Buffer) =>
 const names = fc.string({ unit: fc.constantFrom(...'a0/.[]{}()"%\né', '[null]', '%2F', '("', '")') });
 
 describe('keys', () => {
-  it('round-trip any path and marker', () => {
+  it('round-trip any path and marker', async () => {
     const path = fc.record({
       steps: fc.array(
         names.map((name) => toStep(name)),
@@ -27,16 +27,16 @@ describe('keys', () => {
       ),
       marker: fc.constantFrom(undefined, 'list', 'map', 'null'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(path, (given) => {
         expect(parseKey(formatKey(given), true)).toEqual(given);
       }),
     );
   });
 
-  it('round-trip any Spring property name', () => {
+  it('round-trip any Spring property name', async () => {
     const roundTrip = (name: string) => parseKey(formatKey({ steps: parsePropertyName(name) }), true).steps;
-    fc.assert(
+    await fc.assert(
       fc.property(names, (name) => formatPropertyName(roundTrip(name)) === name),
       { numRuns: 2_000 },
     );
@@ -51,7 +51,7 @@ describe('keys', () => {
 });
 
 describe('a lossless import', () => {
-  it('produces the same keys for JSON, YAML and TOML', () => {
+  it('produces the same keys for JSON, YAML and TOML', async () => {
     const { map } = fc.letrec((tie) => ({
       node: fc.oneof(
         { maxDepth: 3 },
@@ -63,7 +63,7 @@ describe('a lossless import', () => {
       ),
       map: fc.dictionary(names, tie('node'), { maxKeys: 3, noNullPrototype: true }),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(map, (data) => {
         const keys = flattenToKeys('a.json', JSON.stringify(data));
         expect(flattenToKeys('a.yaml', toYaml(data, { blockQuote: false }))).toEqual(keys);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
@@ -137,7 +137,7 @@ describe('document validation', () => {
     ['a.json', '{"tokens": {"hunter2": "x"}}', 'at tokens.*: expected an integer'],
   ])('checks %s = %j', (name, value, rule) => expect(validateValue(rules, value, name)).toBe(rule));
 
-  it('agrees with zod on a zod-generated schema', () => {
+  it('agrees with zod on a zod-generated schema', async () => {
     const member = z.strictObject({
       a: z.int().min(0).max(5),
       b: z.union([z.enum(['x', 'y']), z.array(z.number().positive()).min(1).max(2)]).optional(),
@@ -155,7 +155,7 @@ describe('document validation', () => {
       outcomes.add(success);
       expect(findViolation(schema, 'v', value) === undefined).toBe(success);
     });
-    fc.assert(agrees, { numRuns: scaleRuns(2_000) });
+    await fc.assert(agrees, { numRuns: scaleRuns(2_000) });
     expect(outcomes.size).toBe(2);
   });
 });

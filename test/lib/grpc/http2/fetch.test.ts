@@ -314,7 +314,7 @@ describe('node:http2 as the client', () => {
       request.on('response', (response) => {
         status = response[':status'];
       });
-      request.on('data', (chunk) => chunks.push(chunk));
+      request.on('data', (chunk: Buffer) => chunks.push(chunk));
       request.on('error', reject);
       request.on('end', () => resolve({ status, body: Buffer.concat(chunks) }));
       request.end(body);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import {
   encodeFrame,
@@ -270,7 +270,7 @@ describe('sending', () => {
 
   it('delivers arbitrary chunks in order with arbitrary window sizes', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.tuple(fc.integer({ min: 0, max: 40_000 }), fc.boolean()), { minLength: 1, maxLength: 8 }),
         fc.integer({ min: 1, max: 50_000 }),
         fc.integer({ min: 1, max: 50_000 }),

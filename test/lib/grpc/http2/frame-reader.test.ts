@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FrameReader } from '../../../../lib/grpc/http2/frame-reader.ts';
 import { encodeFrame } from '../../../../lib/grpc/http2/frames.ts';
@@ -29,18 +29,18 @@ const anyFrame = fc.record({
 });
 
 describe('FrameReader', () => {
-  it('parses the same frames regardless of how the bytes are split', () => {
-    fc.assert(
+  it('parses the same frames regardless of how the bytes are split', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyFrame, { maxLength: 12 }),
-        fc.infiniteStream(fc.integer({ min: 1, max: 30 })),
+        fc.iterator(fc.integer({ min: 1, max: 30 }), { minLength: Number.POSITIVE_INFINITY }),
         (list, sizes) => {
           const bytes = Buffer.concat(
             list.map((input) => encodeFrame(input.type, input.flags, input.streamId, input.payload)),
           );
           const { frames, reader } = createCollector();
-          for (let at = 0; at < bytes.length; ) {
-            const size = sizes.next().value;
+          for (let at = 0; at < bytes.length;) {
+            const size = sizes.next().value!;
             reader.push(bytes.subarray(at, at + size));
             at += size;
           }

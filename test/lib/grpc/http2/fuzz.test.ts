@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CLIENT_PREFACE, encodeFrame, Flag, FrameType } from '../../../../lib/grpc/http2/frames.ts';
 import { scaleRuns } from '../../../support/tier.ts';
@@ -83,17 +83,17 @@ describe('random HTTP/2 frames', () => {
   it('never throw, exceed a limit, or leave a stream open', async () => {
     let survived = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 1, maxLength: 40 }),
-        fc.infiniteStream(fc.integer({ min: 1, max: 60 })),
-        fc.infiniteStream(fc.constantFrom('now', 'end', 'never', 'reset', 'large')),
+        fc.iterator(fc.integer({ min: 1, max: 60 }), { minLength: Number.POSITIVE_INFINITY }),
+        fc.iterator(fc.constantFrom('now', 'end', 'never', 'reset', 'large'), { minLength: Number.POSITIVE_INFINITY }),
         async (steps, sizes, behaviors) => {
           const seen: RecordedStream[] = [];
           const client = new Client({
             maxConcurrentStreams: 3,
             streamWindowBytes: 100,
             onStream: (stream) => {
-              const behavior = behaviors.next().value;
+              const behavior = behaviors.next().value!;
               const respond = () => stream.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
               seen.push(recordStream(stream, behavior === 'end' ? { end: respond } : {}));
               if (behavior === 'now') respond();
@@ -110,8 +110,8 @@ describe('random HTTP/2 frames', () => {
             settings([]),
             ...steps.map((encodeStep) => encodeStep(encoder)),
           ]);
-          for (let at = 0; at < bytes.length; ) {
-            const size = sizes.next().value;
+          for (let at = 0; at < bytes.length;) {
+            const size = sizes.next().value!;
             client.socket.push(Buffer.from(bytes.subarray(at, at + size)));
             at += size;
             expect(client.connection.streamCount).toBeLessThanOrEqual(3);

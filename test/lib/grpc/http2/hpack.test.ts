@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { HeaderField, HeaderList } from '../../../../lib/grpc/http2/header-list.ts';
 import { encodeHeaderBlock, HpackDecoder, HpackError } from '../../../../lib/grpc/http2/hpack.ts';
@@ -161,8 +161,8 @@ describe('Huffman code', () => {
     expect(encodeToHex('0')).toBe('07');
   });
 
-  it('round-trips any string', () => {
-    fc.assert(
+  it('round-trips any string', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (octets) => {
         const text = Buffer.from(octets).toString('latin1');
         const coded = Buffer.alloc(huffmanLength(text));
@@ -183,8 +183,8 @@ const value = fc.oneof(
 const fieldLists = fc.array(fc.array(fc.tuple(name, value), { maxLength: 6 }), { minLength: 1, maxLength: 25 });
 
 describe('encoder and decoder', () => {
-  it('stay in sync over a connection for any table size and any resizes', () => {
-    fc.assert(
+  it('stay in sync over a connection for any table size and any resizes', async () => {
+    await fc.assert(
       fc.property(
         fieldLists,
         fc.constantFrom(0, 40, 100, 300, 4096),
@@ -206,8 +206,8 @@ describe('encoder and decoder', () => {
     );
   });
 
-  it('decode a stateless block the same way regardless of earlier blocks', () => {
-    fc.assert(
+  it('decode a stateless block the same way regardless of earlier blocks', async () => {
+    await fc.assert(
       fc.property(fieldLists, (lists) => {
         const decoder = new HpackDecoder(LIST_BYTES_MAX);
         for (const fields of lists) {
@@ -218,8 +218,8 @@ describe('encoder and decoder', () => {
     );
   });
 
-  it('return a list or throw an HpackError for any input, and keep the table within its limit', () => {
-    fc.assert(
+  it('return a list or throw an HpackError for any input, and keep the table within its limit', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 120 }), { maxLength: 8 }), (blocks) => {
         const decoder = new HpackDecoder(1024);
         try {

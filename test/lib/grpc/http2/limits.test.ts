@@ -276,7 +276,7 @@ describe('a peer that does not read', () => {
   });
 
   it('is paused once queued output exceeds the limit, until it resumes reading', async () => {
-    // Exceeds the socket's high-water mark, which is 16 KiB, or 64 KiB since Node 22.
+    // Exceeds the socket's high-water mark, which is 64 KiB.
     const pauseBytes = 100_000;
     expect(getDefaultHighWaterMark(false)).toBeLessThan(pauseBytes);
     const limits = { outputPauseBytes: pauseBytes, maxConcurrentStreams: 1e6, resetBurst: 1e6 };

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stringify as toToml } from 'smol-toml';
 import { describe, expect, it } from 'vitest';
 import { stringify as toYaml } from 'yaml';
@@ -123,7 +123,7 @@ describe('the service schema', () => {
     ['a check with two probes', { ...web, check: { tcp: true, Args: ['a'] } }],
   ])('rejects %s', (_what, data) => expect(isViolation(validateService(data))).toBe(true));
 
-  it('never rejects a file that the agent accepts', () => {
+  it('never rejects a file that the agent accepts', async () => {
     const ignored = [...IGNORED_FIELDS, ...NO_OP_FIELDS];
     const options = Object.keys(CHECK_TABLE.shape).filter((name) => !PROBES.some((probe) => probe === name));
     const check = fc.oneof(...PROBES.map((probe) => generateTable(CHECK_TABLE, [probe], [...options, ...ignored])));
@@ -133,7 +133,7 @@ describe('the service schema', () => {
       .map(([own, checks]) => ({ ...own, checks }));
     const content = fc.oneof(service, fc.array(service, { maxLength: 2 }));
     const file = fc.oneof(content, fc.dictionary(fc.constantFrom('service', 'Services'), content));
-    const accepted = fc.sample(file, 150).filter(checkServiceFile);
+    const accepted = (await fc.sample(file, { numRuns: 150 })).filter(checkServiceFile);
     expect(accepted.length).toBeGreaterThan(50);
   });
 });
@@ -145,12 +145,12 @@ describe('the resource schema', () => {
     ['a missing destination', { template: { src: 'a' } }],
   ])('rejects %s', (_what, data) => expect(isViolation(validateResource(data))).toBe(true));
 
-  it('never rejects a file that the renderer accepts without unknown fields', () => {
+  it('never rejects a file that the renderer accepts without unknown fields', async () => {
     const template = generateTable(TEMPLATE_TABLE, ['src', 'dest'], Object.keys(TEMPLATE_TABLE.shape));
     const shared = fc.oneof(fc.constant({}), generateTable(SHARED_TABLE, [], Object.keys(SHARED_TABLE.shape)));
     const file = fc
       .tuple(shared, fc.constantFrom('template', 'Template'), fc.oneof(template, fc.array(template, { maxLength: 2 })))
       .map(([above, name, tables]) => ({ ...above, [name]: tables }));
-    expect(fc.sample(file, 500).filter(checkResourceFile).length).toBeGreaterThan(50);
+    expect((await fc.sample(file, { numRuns: 500 })).filter(checkResourceFile).length).toBeGreaterThan(50);
   });
 });

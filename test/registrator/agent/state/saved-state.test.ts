@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { CHECK_DEFAULTS, type Check, type Probe } from '../../../../health-checks/check.ts';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
@@ -182,7 +182,7 @@ describe('saved check state', () => {
       // Multiples of 7 s never land near a deadline.
       ms: fc.integer({ min: 1, max: 6 }).map((count) => count * 7_000),
     });
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 15 }), async (steps) => {
+    const property = fc.property(fc.array(step, { maxLength: 15 }), async (steps) => {
       const host = new Host();
       const start = () => {
         const started = host.start();

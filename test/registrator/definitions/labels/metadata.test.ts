@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Protocol } from '../../../../model/services/instance.ts';
 import {
@@ -169,9 +169,9 @@ describe('IDs, tags and attributes', () => {
     expect(splitList(text)).toEqual(tags);
   });
 
-  it('round-trips tags without backslashes through escaping', () => {
+  it('round-trips tags without backslashes through escaping', async () => {
     const tag = fc.string({ minLength: 1 }).filter((text) => !text.includes('\\') && text.trim() === text);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(tag), (tags) => {
         expect(splitList(tags.map((text) => text.replaceAll(',', '\\,')).join(','))).toEqual(tags);
       }),
@@ -199,13 +199,13 @@ describe('SERVICE_IGNORE', () => {
 describe('setting precedence', () => {
   const levels = ['SERVICE_X', 'SERVICE_80_X', 'SERVICE_80_TCP_X'];
 
-  it('prefers the most specific level, and a label over an environment variable at the same level', () => {
+  it('prefers the most specific level, and a label over an environment variable at the same level', async () => {
     const candidate = fc.record({
       level: fc.integer({ min: 0, max: 2 }),
       label: fc.boolean(),
       value: fc.stringMatching(/^[a-z]+$/),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.uniqueArray(candidate, { minLength: 1, selector: ({ level, label }) => `${level}${label}` }),
         (candidates) => {

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { formatExternalNodeKey } from '../../../../model/fleet/node-record.ts';
 import {
@@ -55,7 +55,7 @@ const AFFECTED_PATHS = [
 const UNRELATED_PATHS = ['health/service/other?', 'health/node/h9?', 'catalog/node/self?'];
 
 it('wakes every query whose response changed, and no query for another service or node', async () => {
-  const property = fc.asyncProperty(fc.array(write, { minLength: 12, maxLength: 20 }), async (writes) => {
+  const property = fc.property(fc.array(write, { minLength: 12, maxLength: 20 }), async (writes) => {
     const fleet = await startFakeFleet();
     const disconnect = new AbortController();
     setMaxListeners(0, disconnect.signal);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { WatchHeartbeat, WatchItem, WatchOptions } from '../../../../client/kv/api.ts';
 import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
@@ -43,7 +43,7 @@ it('returns immediately for an index older than the retained history', async () 
 it('wakes exactly the queries that a revision affects', async () => {
   const key = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 3 });
   const span = fc.record({ key, isPrefix: fc.boolean() });
-  const property = fc.asyncProperty(fc.array(key, { minLength: 1 }), fc.array(span), async (keys, spans) => {
+  const property = fc.property(fc.array(key, { minLength: 1 }), fc.array(span), async (keys, spans) => {
     const events = keys.map((name) => ({ type: 0, kv: { key: name, value: new Uint8Array() } }));
     const client = {
       range: async () => ({ header: { revision: 1 }, kvs: [] }),

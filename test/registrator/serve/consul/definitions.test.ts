@@ -2,7 +2,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../../lib/log/log.ts';
 import { computeConsulStatus, resolveConsulId, resolveConsulMeta } from '../../../../model/services/consul-view.ts';
@@ -24,9 +24,9 @@ describe('IDs', () => {
     fc.string({ unit: fc.constantFrom('h2', ':', '/', '-', '80', ' ', '"', '\n'), minLength: 1 }),
   );
 
-  it('round-trip through the store with their metadata, under a node-scoped key', () => {
+  it('round-trip through the store with their metadata, under a node-scoped key', async () => {
     const meta = fc.dictionary(fc.constantFrom('gRPC_port', 'grpc_port', 'weight', 'Weight'), fc.string());
-    fc.assert(
+    await fc.assert(
       fc.property(anyId, meta, (ID, Meta) => {
         const { service } = register({ ID, Meta });
         const { instance } = parseInstanceRecord(
@@ -39,8 +39,8 @@ describe('IDs', () => {
     );
   });
 
-  it('stay distinct in the store', () => {
-    fc.assert(
+  it('stay distinct in the store', async () => {
+    await fc.assert(
       fc.property(
         fc.uniqueArray(anyId),
         (ids) => new Set(ids.map((id) => toStoreId('h1', id, 80))).size === ids.length,

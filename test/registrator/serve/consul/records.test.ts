@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { rosterError } from '../../../../core/errors.ts';
@@ -74,7 +74,7 @@ const stateValues = toStoredValues(
   ),
 );
 
-it('parses records only into values that the store and clients accept', () => {
+it('parses records only into values that the store and clients accept', async () => {
   const toKeyValue = (value: string | Uint8Array) => ({
     ...createDefaultMessage(KeyValue),
     key: sessionKey(ID),
@@ -90,7 +90,7 @@ it('parses records only into values that the store and clients accept', () => {
     expect([lockDelayNs, held.delaySeconds].every(Number.isInteger)).toBe(true);
     expect([lockDelayNs / 1e9, held.delaySeconds].every((seconds) => seconds >= 0 && seconds <= 60)).toBe(true);
   });
-  fc.assert(property, { numRuns: scaleRuns(500) });
+  await fc.assert(property, { numRuns: scaleRuns(500) });
 });
 
 it('serves all other keys and sessions regardless of what a corrupt record contains', async () => {
@@ -101,7 +101,7 @@ it('serves all other keys and sessions regardless of what a corrupt record conta
     suffix: fc.uint8Array({ minLength: 1, maxLength: 3 }),
     isLeased: fc.boolean(),
   });
-  const property = fc.asyncProperty(damage, async ({ session, state, marker, suffix, isLeased }) => {
+  const property = fc.property(damage, async ({ session, state, marker, suffix, isLeased }) => {
     await clearStore();
     const { ID: lease } = isLeased ? await client.leaseGrant(600) : { ID: 0n };
     await client.put('/config/bad', '');

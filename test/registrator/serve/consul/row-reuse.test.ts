@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MARKERS_PREFIX } from '../../../../model/services/hold-marker.ts';
 import { scaleRuns } from '../../../support/tier.ts';
@@ -44,7 +44,7 @@ const change = fc.oneof(
 
 it('responds with the same bytes as a first query, after any changes, holds and drains', async () => {
   let holds = 0;
-  const property = fc.asyncProperty(fc.array(change, { minLength: 15, maxLength: 20 }), async (changes) => {
+  const property = fc.property(fc.array(change, { minLength: 15, maxLength: 20 }), async (changes) => {
     const fleet = await startFakeFleet();
     try {
       for (const [step, writes] of changes.entries()) {

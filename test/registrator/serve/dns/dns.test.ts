@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram';
 import { Resolver } from 'node:dns/promises';
 import { connect } from 'node:net';
 import { decode, encode, type Packet, type RecordType } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../../registrator/catalog/catalog.ts';
 import { parseQuery } from '../../../../registrator/serve/dns/message.ts';
@@ -80,7 +80,6 @@ describe('the DNS server', () => {
 
   it('answers SRV queries with the port, weight and a resolvable target', async () => {
     const found = await resolver.resolveSrv('_shop._tcp.service.roster');
-    // Node.js 26 and later also include the record type.
     expect(found.sort((a, b) => a.port - b.port)).toMatchObject([
       { name: '0a000007.addr.roster', port: 8080, priority: 2, weight: 5 },
       { name: '0a000008.addr.roster', port: 8081, priority: 1, weight: 1 },
@@ -196,8 +195,8 @@ describe('the DNS server', () => {
     expect([questions![0]!.name, ...answers!.map((answer) => answer.name)]).toEqual([name, name, name]);
   });
 
-  it('handles arbitrary query bytes', () => {
-    fc.assert(
+  it('handles arbitrary query bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.boolean(), (tail, isQuery) => {
         const bytes = Buffer.concat([Buffer.from([0, 1, isQuery ? 1 : 0x81, 0, 0, 1, 0, 0, 0, 0, 0, 0]), tail]);
         const read = parseQuery(bytes);
@@ -235,7 +234,7 @@ describe('the DNS server', () => {
     let received = Buffer.alloc(0);
     const closed = new Promise((resolve) => socket.once('close', resolve));
     socket.on('error', () => {});
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
     });
     const both = Buffer.concat([

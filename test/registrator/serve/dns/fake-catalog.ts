@@ -28,7 +28,7 @@ export async function startMutableCatalog(pairs: readonly Pair[]) {
     }),
     async *watch(_key: unknown, { signal }: { signal?: AbortSignal } = {}): AsyncIterableIterator<WatchItem> {
       signal?.addEventListener('abort', () => wake());
-      for (let revision = FIRST_REVISION + 1; !signal?.aborted; ) {
+      for (let revision = FIRST_REVISION + 1; !signal?.aborted;) {
         const next = changes.shift();
         if (next === undefined) {
           await new Promise<void>((resolve) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Instance } from '../../../../model/services/instance.ts';
 import { buildLocalities } from '../../../../registrator/serve/xds/localities.ts';
@@ -54,13 +54,13 @@ describe('xDS endpoints', () => {
     expect(describeLocalities([instance('1', { ip }), instance('2', { ip: other })])).toEqual([`0 - 1: ${ip}:80`]);
   });
 
-  it('stay within client limits for any weights, zones and priorities', () => {
+  it('stay within client limits for any weights, zones and priorities', async () => {
     const fields = fc.record({
       weight: fc.oneof(fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
       zone: fc.option(fc.constantFrom('', 'a', 'b'), { nil: undefined }),
       priority: fc.option(fc.constantFrom('0', '1', '7', '99999', 'x'), { nil: undefined }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fields, { maxLength: 50 }), fc.constantFrom('', 'a', 'c'), (all, zone) => {
         const found = buildLocalities(
           all.map((overrides, i) => instance(String(i), overrides)),

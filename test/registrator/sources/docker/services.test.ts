@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
@@ -299,8 +299,8 @@ describe('port binding selection', () => {
   const bound = (order: typeof bindings): ContainerInspect =>
     container({ Config: { Image: 'web' }, NetworkSettings: { Ports: { '8080/tcp': order } } });
 
-  it('does not depend on the order in which the engine lists the bindings', () => {
-    fc.assert(
+  it('does not depend on the order in which the engine lists the bindings', async () => {
+    await fc.assert(
       fc.property(fc.shuffledSubarray(bindings, { minLength: bindings.length }), (order) => {
         expect(listEndpoints(bound(order))).toEqual(['web h1:web-1:8080 10.0.0.8:82']);
       }),
@@ -445,8 +445,8 @@ describe('internal addresses', () => {
     mid: { IPAddress: '', GlobalIPv6Address: 'fd00::3' },
   };
 
-  it('do not depend on the order of the networks', () => {
-    fc.assert(
+  it('do not depend on the order of the networks', async () => {
+    await fc.assert(
       fc.property(fc.shuffledSubarray(Object.entries(networks), { minLength: 3 }), (order) => {
         const resolveIp = (mode: string): string | undefined => {
           const settings = { Networks: Object.fromEntries(order) };

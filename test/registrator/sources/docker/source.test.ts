@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
 import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
@@ -406,10 +406,12 @@ describe('faults', () => {
       id: fc.constantFrom('a', 'b', 'c'),
       act: fc.constantFrom('start', 'die', 'kill', 'destroy', 'deaf', 'break', 'pause'),
     });
-    const steps = fc.sample(fc.array(step, { minLength: 300, maxLength: 300, size: 'max' }), {
-      numRuns: 1,
-      seed: 7,
-    })[0]!;
+    const steps = (
+      await fc.sample(fc.array(step, { minLength: 300, maxLength: 300, size: 'max' }), {
+        numRuns: 1,
+        seed: 7,
+      })
+    )[0]!;
     engine.inspectDelayMs = () => (engine.requests.length % 5) * 3;
     for (const { id, act } of steps) {
       const known = engine.containers.get(id);

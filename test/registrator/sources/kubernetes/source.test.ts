@@ -1,5 +1,5 @@
 /** Compares the list, watch and join logic against a naive model, under random changes and faults in virtual time. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { sleep } from '../../../../lib/async/wait.ts';
 import { silentLogger } from '../../../../lib/log/log.ts';
@@ -203,7 +203,7 @@ afterEach(() => void vi.useRealTimers());
 
 it('has a complete list once ready, converges after any changes and faults, and reports no changes for faults alone', async () => {
   const timed = <T>(step: fc.Arbitrary<T>) => fc.array(fc.tuple(step, fc.nat(700)), { maxLength: 25, size: 'max' });
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(change, { minLength: 10 }),
     timed(fault),
     timed(fc.oneof(change, fault)),
@@ -229,7 +229,7 @@ it('has a complete list once ready, converges after any changes and faults, and 
 
 it('has the same digest as a replica that started later', async () => {
   const changes = fc.array(change, { minLength: 10 });
-  const property = fc.asyncProperty(changes, changes, async (initial, later) => {
+  const property = fc.property(changes, changes, async (initial, later) => {
     const first = new SourceHarness(initial);
     await first.runSteps(later.map((step) => [step, 700]));
     const second = new SourceHarness(first.objects.toReversed());

@@ -204,7 +204,7 @@ class RawPost {
   constructor(path: string) {
     const { hostname, port } = new URL(member.url);
     this.#socket = connect(Number(port), hostname);
-    this.#socket.on('data', (bytes) => this.#parse(bytes));
+    this.#socket.on('data', (bytes: Buffer) => this.#parse(bytes));
     this.#socket.on('error', () => {});
     this.#socket.write(`POST ${path} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n`);
   }

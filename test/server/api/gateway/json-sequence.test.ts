@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import { JsonStreamSplitter } from '../../../../server/api/gateway/json-sequence.ts';
@@ -6,9 +6,9 @@ import { JsonStreamSplitter } from '../../../../server/api/gateway/json-sequence
 const bytes = (text: string) => Buffer.from(text, 'utf8');
 
 describe('JsonStreamSplitter', () => {
-  it('yields the same objects regardless of how the input is split', () => {
+  it('yields the same objects regardless of how the input is split', async () => {
     const object = fc.dictionary(fc.string(), fc.jsonValue());
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(object, { maxLength: 5 }),
         fc.constantFrom('', '\n', '  ', '\r\n\t'),

@@ -35,6 +35,7 @@ describe('/kv/KEY', () => {
     ['/kv/..', '..'],
     ['/kv/%2e/x', './x'],
     ['/kv/a//b', 'a//b'],
+    ['/kv/a\\b', 'a\\b'],
     ['/kv/%C3%A4', '\xc3\xa4'],
     ['/kv/v3/kv/range', 'v3/kv/range'],
   ])('maps the path %s to the key %j', async (path, key) => {

@@ -175,8 +175,7 @@ describe('WebSockets', () => {
   type Fetch = (request: Request) => Response | Promise<Response>;
   async function serve(fetch: Fetch, limits: Partial<WebSocketLimits>): Promise<() => Client> {
     server = createServer();
-    const onRequest = () => {};
-    sockets = new WebSockets({ fetch, onRequest, limits, onBug: (error) => bugs.push(error) });
+    sockets = new WebSockets({ fetch, limits, onBug: (error) => bugs.push(error) });
     server.on('upgrade', (request, socket, head) => sockets.upgrade(request, socket, head));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     return () => {

@@ -41,7 +41,7 @@ describe('a large range over gRPC', () => {
   };
   const readInPages = async (revision: number): Promise<KeyValue[]> => {
     const kvs: KeyValue[] = [];
-    for (let key = 'big/'; ; ) {
+    for (let key = 'big/'; ;) {
       const page = await client.range({ key, range_end: 'big0', revision, limit: 500 });
       kvs.push(...page.kvs);
       if (!page.more) return kvs;

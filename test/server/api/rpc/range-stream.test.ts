@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import { createDefaultMessage, decode, encode } from '../../../../core/wire/binary.ts';
@@ -84,7 +84,7 @@ describe.each([
       serializable: fc.boolean(),
     });
     await fc.assert(
-      fc.asyncProperty(request, async (rangeRequest) => {
+      fc.property(request, async (rangeRequest) => {
         const expected = r.call(`${KV}/Range`, rangeRequest);
         const { outcome, whole, pieces } = await streamRange(r, rangeRequest, asBytes);
         if (expected instanceof RosterError) expect(outcome).toBe(expected.code);

@@ -1,7 +1,7 @@
 /** CPU and memory use of `/config` and the other HTTP watches with many clients, and per-request limits. */
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: placeholders of Spring
 import { setMaxListeners } from 'node:events';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Hono } from 'hono';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
@@ -233,7 +233,7 @@ describe('a request to /config', () => {
     expect((await get('web-default.json?resolvePlaceholders=false', { method: 'HEAD' })).status).toBe(200);
   });
 
-  it('returns the same strings in JSON, YAML 1.1 and YAML 1.2', () => {
+  it('returns the same strings in JSON, YAML 1.1 and YAML 1.2', async () => {
     const words = [
       '0',
       '1',
@@ -253,7 +253,7 @@ describe('a request to /config', () => {
     ];
     const text = fc.oneof(fc.constantFrom(...words, '\x85\u2028\ufeff'), fc.string(), fc.string({ unit: 'binary' }));
     const name = fc.array(text, { minLength: 1, maxLength: 3 }).map((parts) => parts.join('.'));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(name, text), { maxLength: 6 }), (properties) => {
         const tree = runToCompletion(
           buildTree(

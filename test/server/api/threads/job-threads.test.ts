@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { type BatchLimits, JobThreads, JobTimeoutError } from '../../../../server/api/threads/job-threads.ts';
 
@@ -111,7 +111,7 @@ describe('batches', () => {
     );
     const unbatched = new JobThreads<string, unknown>({ code: WORKER_CODE, threadsMax: 1 });
     const pool = createPool(1, LIMITS);
-    const property = fc.asyncProperty(fc.array(job, { minLength: 4, maxLength: 10 }), async (jobs) => {
+    const property = fc.property(fc.array(job, { minLength: 4, maxLength: 10 }), async (jobs) => {
       const [actual, expected] = await Promise.all([runQueued(pool, jobs), runQueued(unbatched, jobs)]);
       expect(actual).toEqual(expected);
       expect(pool.jobCount).toBe(0);

@@ -120,7 +120,7 @@ async function readHistory(client: V2TestClient, directory: string, base: number
   // Write a sentinel event so that the final wait returns.
   await client.keys({ method: 'PUT', path: `${directory}/end`, body: 'value=end' });
   const events: unknown[] = [];
-  for (let from = base + 1; from <= base + last + 1; ) {
+  for (let from = base + 1; from <= base + last + 1;) {
     const { text } = await client.keys({
       method: 'GET',
       path: `${directory}?wait=true&recursive=true&waitIndex=${from}`,

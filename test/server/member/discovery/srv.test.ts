@@ -84,7 +84,7 @@ describe('lookUpSrvMembers()', () => {
     server.srv.set('_etcd-client._tcp.example.org', records(SRV_RECORDS_MAX));
     // The response exceeds the 512-byte limit for DNS over UDP.
     expect(await dns.resolveSrv('_etcd-client._tcp.example.org')).toHaveLength(SRV_RECORDS_MAX);
-    // Uses another name, because Node.js 20.19 caches the answer.
+    // Uses another name, because the resolver may cache the answer.
     server.srv.set('_etcd-client._tcp.example.net', records(SRV_RECORDS_MAX + 1));
     await expect(dns.resolveSrv('_etcd-client._tcp.example.net')).rejects.toThrow(
       `has ${SRV_RECORDS_MAX + 1} SRV records`,

@@ -114,7 +114,7 @@ describe('WriteStages', () => {
     ] as const) {
       const { stages, slow } = createFixture(limit);
       stages.applying(7);
-      for (const until = performance.now() + 1; performance.now() < until; );
+      for (const until = performance.now() + 1; performance.now() < until;);
       stages.applied();
       expect({ slowCount: slow.length, slowApplies: stages.slowApplies }).toEqual({
         slowCount: reports,

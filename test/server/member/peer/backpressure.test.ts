@@ -24,7 +24,7 @@ const MIB = 1024 * KIB;
 async function fillBuffers(sender: Awaited<ReturnType<typeof startMember>>, bytes: number, first = 0): Promise<number> {
   const waiting = () => sender.transport.counters().get(2n)!.waitingMessages;
   let index = first;
-  for (let stalledRounds = 0; stalledRounds < 5; ) {
+  for (let stalledRounds = 0; stalledRounds < 5;) {
     sender.transport.send([append(1n, 2n, index++, bytes)]);
     await pause(1);
     stalledRounds = waiting() > 0 ? stalledRounds + 1 : 0;

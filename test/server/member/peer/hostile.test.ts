@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import type { PeerMessage } from '../../../../core/node/peer-message.ts';
@@ -204,7 +204,7 @@ describe('invalid data from a member', () => {
       fc.tuple(fc.nat(frame.length - 1), fc.nat(255)).map(([at, value]) => Buffer.from(frame).fill(value, at, at + 1)),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(garbage, { minLength: 1, maxLength: 5 }), fc.boolean(), async (pieces, raw) => {
+      fc.property(fc.array(garbage, { minLength: 1, maxLength: 5 }), fc.boolean(), async (pieces, raw) => {
         const { socket, ready, ended } = dialRaw(member.url, { from: 5n });
         await ready;
         for (const piece of pieces) {
@@ -228,7 +228,7 @@ describe('invalid data from a member', () => {
   it('random bytes instead of a handshake leave no socket open', async () => {
     const member = await startMember(1n);
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
         const { socket, closed } = connectTcp(member.url);
         socket.end(bytes);
         await closed;

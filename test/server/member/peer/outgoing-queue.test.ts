@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { resolvePeerLimits } from '../../../../server/member/peer/limits.ts';
 import { OutgoingQueue } from '../../../../server/member/peer/outgoing-queue.ts';
@@ -53,7 +53,7 @@ describe('OutgoingQueue', () => {
     expect([countLimited.takeFrame()?.messages, countLimited.takeFrame()?.messages]).toEqual([2, 1]);
   });
 
-  it('behaves like two plain lists under random operations', () => {
+  it('behaves like two plain lists under random operations', async () => {
     const limits = {
       urgentMessagesMax: 4,
       backlogMessagesMax: 6,
@@ -65,7 +65,7 @@ describe('OutgoingQueue', () => {
       fc.record({ kind: fc.constantFrom('push', 'urgent'), length: fc.integer({ min: 1, max: 35 }) }),
       fc.record({ kind: fc.constantFrom('take', 'clear', 'clearBacklog'), length: fc.constant(0) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const outgoing = createQueue(limits);
         let urgent: Uint8Array[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import {
@@ -43,7 +43,7 @@ describe('frames', () => {
     expect(decodeFrame(frame, 1)).toHaveLength(1);
   });
 
-  it('throw only RosterError when invalid', () => {
+  it('throw only RosterError when invalid', async () => {
     const damaged = fc
       .tuple(fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 6 }), fc.nat())
       .map(([changes, cut]) => {
@@ -52,7 +52,7 @@ describe('frames', () => {
         return frame.subarray(0, frame.length - (cut % 4));
       });
     let rejected = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged), (frame) => {
         try {
           decodeFrame(frame, 10);

@@ -59,7 +59,7 @@ async function install(storage: Storage, from: Harness): Promise<void> {
   const { machine } = storage;
   const reader = from.machine.read();
   const writer = machine.receive();
-  for (let cursor: string | undefined = ''; cursor !== undefined; ) {
+  for (let cursor: string | undefined = ''; cursor !== undefined;) {
     while (writer.congested) await new Promise((resolve) => setImmediate(resolve));
     const piece = reader.read(cursor, 10_000);
     expect(writer.write(piece.rows)).toBeUndefined();

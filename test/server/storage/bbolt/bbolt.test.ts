@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../../core/errors.ts';
 import { encodeMetaPage, PageType, readUint64 } from '../../../../server/storage/bbolt/format.ts';
@@ -50,7 +50,7 @@ describe('a database file', () => {
     expect(page.readBigUInt64LE(16 + 56)).toBe(0xe368b1a004af6740n);
   });
 
-  it('round-trips buckets and rows', () => {
+  it('round-trips buckets and rows', async () => {
     const key = fc.uint8Array({ minLength: 1, maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
     const value = fc.oneof(
       { weight: 20, arbitrary: fc.uint8Array({ maxLength: 300 }) },
@@ -62,7 +62,7 @@ describe('a database file', () => {
       { maxKeys: 200, noNullPrototype: true, size: 'max' },
     );
     const content = fc.dictionary(fc.stringMatching(/^[a-z]{1,9}$/), rows, { maxKeys: 4, noNullPrototype: true });
-    fc.assert(
+    await fc.assert(
       fc.property(content, (written) => {
         expect(readContent(createBufferReader(buildFile(written)))).toEqual(written);
       }),

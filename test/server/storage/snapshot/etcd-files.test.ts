@@ -3,7 +3,7 @@ import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readSnapshotStatus } from '../../../../server/storage/snapshot/status.ts';
 import { startEtcd } from '../../../support/etcd.ts';
@@ -223,7 +223,7 @@ const changes: fc.Arbitrary<Change> = fc.oneof(
 describe.skipIf(etcdctl === '')('a Roster snapshot of arbitrary state', () => {
   it('has the same status according to etcdctl', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(changes, { maxLength: 150, size: 'max' }), async (steps) => {
+      fc.property(fc.array(changes, { maxLength: 150, size: 'max' }), async (steps) => {
         const rig = new RpcHarness();
         for (const step of steps) step(rig);
         const path = join(directory, 'any.snap');

@@ -25,7 +25,7 @@ const listeners: { close(): unknown }[] = [];
 beforeEach(() => {
   httpServer = createServer((request, response) => {
     let body = '';
-    request.on('data', (chunk) => {
+    request.on('data', (chunk: Buffer) => {
       body += chunk;
     });
     request.on('end', () => response.end(`${request.method} ${request.url} ${body}`));
@@ -52,7 +52,7 @@ async function listen(options: Partial<Http2ListenerOptions> = {}): Promise<{ li
 function openSocket(port: number): { socket: Socket; text: () => string; closed: Promise<void> } {
   const socket = connect(port, HOST);
   const chunks: Buffer[] = [];
-  socket.on('data', (chunk) => chunks.push(chunk));
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk));
   socket.on('error', () => {});
   const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
   return { socket, text: () => Buffer.concat(chunks).toString('latin1'), closed };
@@ -68,7 +68,7 @@ function get(url: string, options: http2.SecureClientSessionOptions = {}): Promi
     session.on('error', reject);
     const request = session.request({ ':path': '/' });
     let body = '';
-    request.on('data', (chunk) => {
+    request.on('data', (chunk: Buffer) => {
       body += chunk;
     });
     request.on('end', () => {
@@ -131,7 +131,7 @@ describe('a shared port', () => {
     plain.write(Buffer.concat([PREFACE, settings([]), headers(1)]));
     await new Promise<void>((resolve) => {
       let text = '';
-      plain.on('data', (chunk) => {
+      plain.on('data', (chunk: Buffer) => {
         text += chunk.toString('latin1');
         if (text.includes('ok')) resolve();
       });
@@ -147,7 +147,7 @@ describe('a shared port', () => {
   function readToEnd(socket: Socket): Promise<string> {
     return new Promise((resolve) => {
       let text = '';
-      socket.on('data', (chunk) => {
+      socket.on('data', (chunk: Buffer) => {
         text += chunk.toString('latin1');
       });
       socket.on('close', () => resolve(text));

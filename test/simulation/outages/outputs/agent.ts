@@ -112,7 +112,7 @@ function watchXds(catalog: ServiceLookup, { reportResult }: ProgramContext): voi
 /** Uses only blocking queries, so a change that fails to wake a query is never seen. */
 async function watchConsul(app: Hono, { service, tag }: Query, reportPorts: (ports: number[]) => void): Promise<void> {
   const path = `/v1/health/service/${service}?passing${tag === undefined ? '' : `&tag=${tag}`}`;
-  for (let index = 0; ; ) {
+  for (let index = 0; ;) {
     const response = await app.request(`${path}&index=${index}`);
     if (!response.ok) {
       await sleep(RETRY_MS);
