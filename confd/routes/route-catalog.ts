@@ -4,7 +4,7 @@ import type { Logger } from '../../lib/log/log.ts';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
-import { AddressHolders, listTakenAddresses } from '../../model/routes/address-holders.ts';
+import { AddressHolders } from '../../model/routes/address-holders.ts';
 import {
   type Claim,
   collectClaims,
@@ -23,8 +23,9 @@ import {
   type TakenAddress,
 } from '../../model/routing-report.ts';
 import type { CertificateSet, RoutedSite } from '../templates/sources/routes.ts';
+import { AddressGuard } from './address-guard.ts';
+import type { AddressStore } from './address-store.ts';
 import { type HttpsOptions, SiteCertificates } from './https/site-certificates.ts';
-import { InstanceUsers, type UserLookup } from './instance-users.ts';
 import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';
@@ -37,7 +38,7 @@ export interface RouteCatalogOptions extends HttpsOptions {
   /** The port on which the proxy is asked whether it serves the routes. */
   readonly probePort?: number | undefined;
   /** Without it, no instance has a known user. */
-  readonly lookUpUsers?: UserLookup | undefined;
+  readonly addressStore?: AddressStore | undefined;
 }
 
 /** The part of the service catalog that routes need. */
@@ -75,9 +76,10 @@ export class RouteCatalog {
   readonly #problemLog: ProblemLog<RouteProblem>;
   /** Cached per service until it changes. */
   readonly #claims = new Map<string, ServiceClaims>();
-  readonly #users: InstanceUsers;
-  /** Undefined until a template uses routes. */
+  readonly #options: RouteCatalogOptions;
+  /** Both are undefined until a template uses routes. */
   #holders: AddressHolders<CatalogInstance> | undefined;
+  #guard: AddressGuard | undefined;
   #taken: readonly TakenAddress[] = [];
   #summary: Pick<RoutingReport, 'retained' | 'held'> = { retained: [], held: [] };
   #refusals: Refusals = new Map();
@@ -86,13 +88,12 @@ export class RouteCatalog {
   #loading: Promise<void> | undefined;
 
   constructor(source: InstanceSource, options: RouteCatalogOptions, log: Logger, { onChange, onProbe }: RouteListener) {
-    const { policy = DEFAULT_POLICY, stateDir, probePort, isPreview = false, lookUpUsers = async () => [] } = options;
+    const { policy = DEFAULT_POLICY, stateDir, probePort, isPreview = false } = options;
     this.#source = source;
     this.#policy = policy;
     this.notifyChange = onChange;
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
-    const listContenders = () => this.#holders?.contests.flatMap(({ holder, claimant }) => [holder, claimant]) ?? [];
-    this.#users = new InstanceUsers(lookUpUsers, listContenders, onChange);
+    this.#options = options;
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
     const onRouteProbe = (): void => {
       onProbe();
@@ -132,18 +133,17 @@ export class RouteCatalog {
   /** Returns false if {@link load} has to run first. */
   request(): boolean {
     if (this.#status === 'unused') this.#status = 'requested';
-    return this.#status === 'loaded' && this.#users.isLoaded;
+    return this.#status === 'loaded' && this.#guard?.isLoaded !== false;
   }
 
   async load(): Promise<void> {
     if (this.#status === 'unused') return;
     this.#loading ??= Promise.all([this.#memory.load(), this.https?.start()]).then(() => {
       this.#status = 'loaded';
-      this.#holders = new AddressHolders(this.#memory.addressOwners);
-      for (const name of this.#source.names()) this.#updateHolders(name);
+      this.#guardAddresses();
     });
     await this.#loading;
-    await this.#users.load();
+    await this.#guard?.load();
   }
 
   invalidate(name: string): void {
@@ -152,12 +152,12 @@ export class RouteCatalog {
   }
 
   read(includeHeld: boolean): ServedRoutes {
-    const taken = listTakenAddresses(this.#holders?.contests ?? [], (instance) => this.#users.find(instance));
+    const taken = this.#guard?.taken ?? [];
     for (const { service } of [...this.#taken, ...taken]) this.#claims.delete(service);
     this.#taken = taken;
     const names = this.#source.names();
     const full = this.#buildTable(names.map((name) => this.#getClaims(name)));
-    this.#memory.update(full.routes, this.#holders?.sharedOwners);
+    this.#memory.update(full.routes, this.#holders?.admitted);
     const table = includeHeld ? full : this.#buildTable(names.map((name) => this.#collect(name, [])));
     this.#summary = summarize(table);
     const { sites, problems } = arrangeSites(table, this.#policy, [...(this.certificateChoices?.keys() ?? [])]);
@@ -181,7 +181,16 @@ export class RouteCatalog {
 
   async close(): Promise<void> {
     await this.#loading;
-    await Promise.all([this.#memory.close(), this.#users.close(), this.https?.close(), this.#probe?.close()]);
+    await Promise.all([this.#memory.close(), this.#guard?.close(), this.https?.close(), this.#probe?.close()]);
+  }
+
+  #guardAddresses(): void {
+    const { addressStore: store, isPreview = false } = this.#options;
+    if (store === undefined) return;
+    const routed = this.#memory.list().map(({ service }) => service);
+    this.#holders = new AddressHolders(this.#memory.addressUsers, routed);
+    for (const name of this.#source.names()) this.#updateHolders(name);
+    this.#guard = new AddressGuard(this.#holders, { store, isPreview, onChange: this.notifyChange });
   }
 
   #updateHolders(name: string): void {

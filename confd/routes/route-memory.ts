@@ -1,12 +1,13 @@
 /**
- * Remembers each route for an hour after its last instance has left, and the owners of shared addresses, also across
+ * Remembers each route for an hour after its last instance has left, and the users of shared addresses, also across
  * restarts.
  */
 import { readFile } from 'node:fs/promises';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { replaceStateFile } from '../../lib/files/replace-file.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
-import { isObject, isRecordOf, isString, parseObjectOrEmpty } from '../../model/json.ts';
+import { isObject, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../../model/json.ts';
+import type { AddressUsers } from '../../model/routes/address-holders.ts';
 import type { Claim } from '../../model/routes/claims.ts';
 import { formatRoute, formatRouteKey, parseRouteOrPlaceholder } from '../../model/routes/route.ts';
 import type { RetainedRoute } from '../../model/routes/table.ts';
@@ -24,7 +25,7 @@ export class RouteMemory {
   readonly #expiry: ScheduledTask;
   readonly #saver = new ScheduledTask(() => this.#save());
   #routes = new Map<string, RememberedRoute>();
-  #addressOwners: Readonly<Record<string, string>> = {};
+  #addressUsers: AddressUsers = {};
   #savedText = '';
   #hasFailed = false;
 
@@ -38,8 +39,8 @@ export class RouteMemory {
   /** Never rejects. Without its file, the renderer only forgets the routes that have no instances. */
   async load(): Promise<void> {
     this.#savedText = this.#path === undefined ? '' : await readFile(this.#path, 'utf8').catch(() => '');
-    const { routes, addressOwners } = parseObjectOrEmpty(this.#savedText);
-    if (isRecordOf(addressOwners, isString)) this.#addressOwners = addressOwners as Record<string, string>;
+    const { routes, addressUsers } = parseObjectOrEmpty(this.#savedText);
+    if (isRecordOf(addressUsers, isStringList)) this.#addressUsers = addressUsers as AddressUsers;
     for (const { route: text, service, leftMs } of Array.isArray(routes) ? routes.filter(isObject) : []) {
       const route = parseRouteOrPlaceholder(isString(text) ? text : '');
       if (route === undefined || !isString(service)) continue;
@@ -49,8 +50,8 @@ export class RouteMemory {
     }
   }
 
-  get addressOwners(): Readonly<Record<string, string>> {
-    return this.#addressOwners;
+  get addressUsers(): AddressUsers {
+    return this.#addressUsers;
   }
 
   /** The routes that had instances within the last hour. */
@@ -60,8 +61,8 @@ export class RouteMemory {
   }
 
   /** Replaces the memory with the routes of a table, whose limit therefore bounds it. */
-  update(claims: readonly Claim[], addressOwners = this.#addressOwners): void {
-    this.#addressOwners = addressOwners;
+  update(claims: readonly Claim[], addressUsers = this.#addressUsers): void {
+    this.#addressUsers = addressUsers;
     const nowMs = Date.now();
     const previous = this.#routes;
     this.#routes = new Map();
@@ -82,7 +83,7 @@ export class RouteMemory {
   async #save(): Promise<void> {
     if (this.#path === undefined) return;
     const routes = [...this.#routes.values()].map((each) => ({ ...each, route: formatRoute(each.route) }));
-    const text = `${JSON.stringify({ format: 1, routes, addressOwners: this.#addressOwners })}\n`;
+    const text = `${JSON.stringify({ format: 1, routes, addressUsers: this.#addressUsers })}\n`;
     if (text === this.#savedText) return;
     try {
       await replaceStateFile(this.#path, text);

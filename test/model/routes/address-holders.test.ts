@@ -1,41 +1,64 @@
 import { expect, it } from 'vitest';
 import type { CatalogInstance } from '../../../model/holds/tracked-instance.ts';
-import { AddressHolders, listTakenAddresses } from '../../../model/routes/address-holders.ts';
+import { ADDRESS_GRACE_MS, AddressHolders, type AddressUsers } from '../../../model/routes/address-holders.ts';
 
 type Fields = Partial<CatalogInstance> & { user?: string | undefined };
 
-function createHolders(owners = {}) {
-  const holders = new AddressHolders<CatalogInstance>(owners);
-  const base = { id: '1', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', weight: 1, modified: 9 } as const;
-  let created = 0;
-  return {
-    holders,
-    register: (fields: Fields) =>
-      holders.update(fields.name!, [
-        { ...base, name: '', tags: [], attrs: {}, addresses: {}, created: ++created, ...fields },
-      ]),
-    listTaken: () =>
-      listTakenAddresses(holders.contests, (each) => (each as Fields).user).map(({ service }) => service),
-  };
-}
-
-function listTaken(...all: Fields[]): string[] {
-  const { register, listTaken } = createHolders();
-  for (const fields of all) register(fields);
-  return listTaken();
-}
-
+const BASE = { id: '1', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', weight: 1, modified: 9 } as const;
 const admin = { name: 'admin', user: 'ann', routes: ['admin.test'] };
 const blog = { name: 'blog', user: 'bob', routes: ['blog.test'] };
+
+function createRenderer(admitted: AddressUsers = {}, previous: string[] = []) {
+  const holders = new AddressHolders<CatalogInstance>(admitted, previous);
+  let [created, nowMs] = [0, 0];
+  const build = (fields: Fields) => ({
+    ...BASE,
+    name: '',
+    tags: [],
+    attrs: {},
+    addresses: {},
+    created: ++created,
+    ...fields,
+  });
+  const decide = (hasAnswered = true) =>
+    holders.decide((each) => (hasAnswered ? (each as Fields).user : undefined), nowMs, hasAnswered);
+  const listTaken = () => decide().map(({ service }) => service);
+  const load = (...all: Fields[]) => {
+    const instances = all.map(build);
+    for (const { name } of instances)
+      holders.update(
+        name,
+        instances.filter((each) => each.name === name),
+      );
+  };
+  return {
+    holders,
+    decide,
+    load,
+    register: (...all: Fields[]) => {
+      load(...all);
+      return listTaken();
+    },
+    remove: (name: string) => {
+      holders.update(name, []);
+      return listTaken();
+    },
+    wait: (ms: number) => {
+      nowMs += ms;
+      return listTaken();
+    },
+  };
+}
 
 it.each<[string, Fields[]]>([
   ['an older service', [admin, blog]],
   ['an older service that is loaded later', [blog, { ...admin, created: 0 }]],
   ['a drained service', [{ ...admin, state: 'draining' }, blog]],
   ['the same address in IPv6 form', [admin, { ...blog, ip: '::FFFF:10.0.0.1' }]],
-  ['the oldest service, for its younger instances too', [admin, blog, { ...admin, name: 'shop', routes: ['a.test'] }]],
+  ["a user, for all of that user's services", [admin, blog, { ...admin, name: 'shop' }]],
+  ['a user, even against a namesake service', [{ ...admin, name: 'blog', id: '0' }, blog]],
 ])('an address belongs to %s', (_, instances) => {
-  expect(listTaken(...instances)).toEqual(['blog']);
+  expect(createRenderer().register(...instances)).toEqual(['blog']);
 });
 
 it.each<[string, Fields[]]>([
@@ -54,42 +77,65 @@ it.each<[string, Fields[]]>([
   ['the same user', [{ ...admin, user: 'bob' }, blog]],
   ['an unknown user', [{ ...admin, user: undefined }, blog]],
 ])('a route is not affected by %s', (_, instances) => {
-  expect(listTaken(...instances)).toEqual([]);
+  const { register, wait, remove } = createRenderer();
+  expect([register(...instances), wait(1), remove('admin')]).toEqual([[], [], []]);
 });
 
-it('the owner keeps its address when it registers again, also across a restart of the renderer', () => {
-  const first = createHolders();
-  for (const each of [admin, blog]) first.register(each);
-  expect(first.listTaken()).toEqual(['blog']);
-  first.holders.update('admin', []);
-  expect(first.listTaken()).toEqual([]);
-  const second = createHolders(first.holders.sharedOwners);
-  second.register(blog);
-  for (const { register, listTaken } of [first, second]) {
-    register({ ...admin, state: 'starting', created: 9 });
-    expect(listTaken()).toEqual([]);
-    register({ ...admin, created: 9 });
-    expect(listTaken()).toEqual(['blog']);
-  }
+it.each([admin, { ...admin, name: 'admin2' }])('a restart as $name admits nobody', (successor) => {
+  const { register, remove, wait } = createRenderer();
+  register(admin, blog);
+  const during = [remove('admin'), wait(ADDRESS_GRACE_MS - 1), register(successor), wait(2 * ADDRESS_GRACE_MS)];
+  expect(during).toEqual(Array(4).fill(['blog']));
 });
 
-it('an old instance that moves to a used address does not take it', () => {
-  const { register, listTaken } = createHolders();
-  register({ ...blog, port: 81 });
-  register(admin);
-  expect(listTaken()).toEqual([]);
-  register({ ...blog, created: 1 });
-  expect(listTaken()).toEqual(['blog']);
+it('a holder that stays unhealthy lets the newcomer in until it recovers', () => {
+  const { register, wait } = createRenderer();
+  register(admin, blog);
+  expect(register({ ...admin, state: 'failing' })).toEqual(['blog']);
+  expect([wait(ADDRESS_GRACE_MS), register(admin)]).toEqual([[], ['blog']]);
 });
 
-it.each([true, false])('an address that has been unused has no owner (read in between: %s)', (isRead) => {
-  const { holders, register, listTaken } = createHolders();
-  register(admin);
-  listTaken();
-  holders.update('admin', []);
-  if (isRead) listTaken();
-  register(blog);
-  expect([listTaken(), holders.sharedOwners]).toEqual([[], {}]);
-  register(admin);
-  expect(listTaken()).toEqual(['admin']);
+it('after a handover, a holder that returns displaces nobody, and is served too', () => {
+  const { holders, register, remove, wait } = createRenderer();
+  register(admin, blog);
+  remove('admin');
+  expect([wait(ADDRESS_GRACE_MS), register(admin)]).toEqual([[], []]);
+  expect(holders.admitted).toEqual({ '10.0.0.1:80': ['ann', 'bob'] });
+});
+
+it('an old instance that moves to a used address is a newcomer, also after a failed lookup', () => {
+  const { register, load, decide, wait } = createRenderer();
+  register({ ...blog, port: 81 }, admin);
+  load({ ...blog, created: 0 });
+  expect([decide(false), wait(0)]).toEqual([[], ['blog']]);
+});
+
+it('an unused address belongs to the next user at once', () => {
+  const { holders, register, remove } = createRenderer();
+  register(admin, blog);
+  for (const name of ['blog', 'admin']) remove(name);
+  expect([register(blog), holders.admitted, register(admin)]).toEqual([[], {}, ['admin']]);
+});
+
+it("a new renderer follows the record, not the instances' age", () => {
+  const { holders, load, wait } = createRenderer();
+  load(blog, admin);
+  holders.adopt({ '10.0.0.1:80': ['ann'] });
+  expect(wait(0)).toEqual(['blog']);
+});
+
+it('a renderer that restarts before the holder does waits for it', () => {
+  const { register, wait } = createRenderer({ '10.0.0.1:80': ['ann'] }, ['admin', 'blog']);
+  expect([register(blog), wait(ADDRESS_GRACE_MS - 1), register(admin)]).toEqual(Array(3).fill(['blog']));
+});
+
+it('an upgraded renderer keeps serving what it served', () => {
+  const { register } = createRenderer({}, ['admin', 'blog']);
+  expect([register(blog, admin), register({ ...blog, name: 'late', user: 'cy' })]).toEqual([[], ['late']]);
+});
+
+it('enabling authentication rejects nothing that was served', () => {
+  const { register } = createRenderer();
+  for (const each of [admin, blog]) register({ ...each, user: undefined });
+  expect([register(admin), register(blog)]).toEqual([[], []]);
 });

@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { InstanceUsers } from '../../../confd/routes/instance-users.ts';
+import { AddressGuard } from '../../../confd/routes/address-guard.ts';
 import { rosterError } from '../../../core/errors.ts';
 import type { CatalogInstance } from '../../../model/holds/tracked-instance.ts';
+import { AddressHolders } from '../../../model/routes/address-holders.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
@@ -24,7 +25,7 @@ it("no renderer serves a route to another user's address, and route list says wh
     const flags = ['--endpoints', store.endpoint, '--dial-timeout=60s', '--command-timeout=60s'];
     return rosterctl([...flags, ...command.split(' ')]);
   };
-  const users = ['ann:pw --preset agent', 'bob:pw --preset agent', 'lb:pw --preset renderer', 'root:pw'];
+  const users = ['ann:pw --preset agent', 'bob:pw --preset agent', 'lb:pw --preset load-balancer', 'root:pw'];
   for (const command of [...users.map((user) => `user add ${user}`), 'user grant-role root root', 'auth enable']) {
     const { code, stderr } = await ctl(command);
     expect(code, stderr).toBe(0);
@@ -37,7 +38,6 @@ it("no renderer serves a route to another user's address, and route list says wh
         ? client.delete(`/catalog/${name}/1`)
         : client.put(`/catalog/${name}/1`, JSON.stringify({ ip: '10.0.0.1', port, ...fields }));
   };
-  const renderers: TestProcess[] = [];
   const startRenderer = (name: string) => {
     const confDir = join(directory, name);
     const dest = join(confDir, 'out');
@@ -53,7 +53,6 @@ it("no renderer serves a route to another user's address, and route list says wh
       ...flags.split(' '),
     ]);
     onTestFinished(() => renderer.kill('SIGKILL'));
-    renderers.push(renderer);
     return () => (existsSync(dest) ? readFileSync(dest, 'utf8') : undefined);
   };
   const [ann, bob] = [connect('ann'), connect('bob')];
@@ -67,37 +66,48 @@ it("no renderer serves a route to another user's address, and route list says wh
   const listRoutes = async () => (await ctl('--user root:pw route list')).stdout;
   await expect.poll(listRoutes, POLL).toMatch(/sneak.*rejected.*10\.0\.0\.1:1 belongs to shop, which another user/s);
   expect(first()).toBe('blog.test=2 shop.test=1 ');
+  const readTraffic = async (prefix: string) =>
+    (await ctl(`--user root:pw get --prefix /_roster/traffic/${prefix}`)).stdout;
+  await expect.poll(() => readTraffic('sneak/'), POLL).toContain('belongs to another service, which');
+  expect(await readTraffic('/addresses/')).toContain('10.0.0.1:1\n{"users":["ann"]}');
+
+  // The holder's agent restarts, which makes its instance the younger one.
+  await ann('shop');
+  await expect.poll(first, POLL).toBe('blog.test=2 shop.test= ');
+  await ann('shop', 1, { routes: ['shop.test'] });
+  await expect.poll(first, POLL).toBe('blog.test=2 shop.test=1 ');
   const second = startRenderer('lb2');
   await expect.poll(second, POLL).toBeDefined();
   expect(second()).toBe(first());
 
-  // The owner's agent restarts, which makes its instance the younger one.
-  await ann('shop');
-  for (const read of [first, second]) await expect.poll(read, POLL).toContain('sneak.test=1');
-  await ann('shop', 1, { routes: ['shop.test'] });
-  for (const read of [first, second]) await expect.poll(read, POLL).toMatch(/shop\.test=1 (?!sneak\.test=1)/);
-
-  await renderers[0]!.kill('SIGTERM');
-  rmSync(join(directory, 'lb1', 'out'));
-  const restarted = startRenderer('lb1');
-  await expect.poll(restarted, POLL).toBeDefined();
-  expect(restarted()).toBe(second());
+  await Promise.all([ann('shop'), bob('sneak')]);
+  await expect.poll(() => readTraffic('/addresses/'), POLL).toBe('');
 }, 180_000);
 
 it('a failed lookup keeps the known users, and does not hold up the render', async () => {
-  const create = (modified: number) => ({ name: 'a', id: '1', created: 1, modified }) as CatalogInstance;
-  let instance = create(1);
-  const lookUp = async () => (instance.modified === 1 ? ['ann'] : Promise.reject(rosterError('NoLeader')));
-  const users = new InstanceUsers(
-    lookUp,
-    () => [instance],
-    () => {},
-  );
-  onTestFinished(() => users.close());
+  const create = (name: string, created: number, modified: number) =>
+    ({
+      name,
+      id: '1',
+      ip: '10.0.0.1',
+      port: 1,
+      protocol: 'tcp',
+      routes: ['a.test'],
+      created,
+      modified,
+    }) as unknown as CatalogInstance;
+  const fail = () => Promise.reject(rosterError('NoLeader'));
+  const lookUpUsers = async (instances: readonly CatalogInstance[]) =>
+    instances.some(({ modified }) => modified > 1) ? fail() : instances.map(({ name }) => name);
+  const holders = new AddressHolders<CatalogInstance>();
+  const store = { lookUpUsers, list: fail, write: fail, delete: fail };
+  const guard = new AddressGuard(holders, { store, isPreview: false, onChange: () => {} });
+  onTestFinished(() => guard.close());
+  holders.update('a', [create('a', 1, 1)]);
   for (const modified of [1, 2]) {
-    instance = create(modified);
-    expect(users.isLoaded).toBe(false);
-    await users.load();
-    expect([users.isLoaded, users.find(instance)]).toEqual([true, 'ann']);
+    holders.update('b', [create('b', 2, modified)]);
+    expect(guard.isLoaded).toBe(false);
+    await guard.load();
+    expect([guard.isLoaded, guard.taken]).toMatchObject([true, [{ service: 'b' }]]);
   }
 });
