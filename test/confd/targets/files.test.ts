@@ -596,9 +596,7 @@ describe('unifiedDiff', () => {
   });
 
   it('shows the whole file as replaced if the comparison takes too long', () => {
-    expect(unifiedDiff('a\nsame\n', 'b\nsame\n', 'A', 'B', -1)).toBe(
-      '--- A\n+++ B\n@@ -1,2 +1,2 @@\n-a\n-same\n+b\n+same\n',
-    );
+    expect(unifiedDiff('a\nb\n', 'b\na\n', 'A', 'B', -1)).toBe('--- A\n+++ B\n@@ -1,2 +1,2 @@\n-a\n-b\n+b\n+a\n');
     expect(unifiedDiff('', 'b\n', 'A', 'B', -1)).toBe('--- A\n+++ B\n@@ -0,0 +1 @@\n+b\n');
   });
 });
