@@ -31,7 +31,7 @@ export class AddressGuard {
   /** The addresses whose records this renderer deletes once they are unused. */
   readonly #recorded = new Set<string>();
   /** The writes that no render has to wait for. */
-  #attemptedWrites = '';
+  #attemptedWrites: string | undefined;
   #pendingRefresh: Promise<boolean> | undefined;
 
   constructor(holders: AddressHolders<CatalogInstance>, options: AddressGuardOptions) {
@@ -71,13 +71,14 @@ export class AddressGuard {
   async #update(): Promise<boolean> {
     const { store, isPreview } = this.#options;
     const holders = this.#holders;
-    const asked = holders.contenders;
     const before = [this.#taken, holders.admitted];
     // Without the load-balancer preset, a renderer has only its own decisions.
-    const [found, records] = await Promise.all([
-      asked.length === 0 ? [] : store.lookUpUsers(asked).catch(ignoreStoreError),
-      store.list().catch(ignoreStoreError),
-    ]);
+    const records = await store.list().catch(ignoreStoreError);
+    holders.adopt(
+      Object.fromEntries([...(records ?? [])].flatMap(([key, { users }]) => (users ? [[key, users]] : []))),
+    );
+    const asked = holders.contenders;
+    const found = asked.length === 0 ? [] : await store.lookUpUsers(asked).catch(ignoreStoreError);
     // The store may have compacted the last write of a held instance.
     const findUser = (each: CatalogInstance): string | undefined => this.#users.get(identify(each));
     const keepUser = (each: CatalogInstance) => (found === undefined || each.held ? findUser(each) : undefined);
@@ -85,10 +86,7 @@ export class AddressGuard {
     // Writes that arrived meanwhile get their turn in the background, so that they cannot hold up every render.
     this.#attemptedWrites = identifyWrites(holders.contenders);
     const isCurrent = this.#attemptedWrites === identifyWrites(asked);
-    holders.adopt(
-      Object.fromEntries([...(records ?? [])].flatMap(([key, { users }]) => (users ? [[key, users]] : []))),
-    );
-    if (isCurrent) this.#taken = holders.decide(findUser, performance.now(), found !== undefined);
+    if (isCurrent) this.#taken = holders.decide(findUser, found !== undefined);
     const hasConflict = records && isCurrent && !isPreview && (await this.#record(records).catch(ignoreStoreError));
     if (!isCurrent || hasConflict) this.#refreshTask.runIn(0);
     else if (asked.length > 0 || this.#recorded.size > 0) this.#refreshTask.runIn(REFRESH_MS);

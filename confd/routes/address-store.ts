@@ -10,7 +10,7 @@ import { DEFAULT_PREFIXES, formatInstanceKey } from '../../model/services/layout
 import { ADDRESS_USERS_PREFIX, parseAddressUsers, serializeAddressUsers } from '../../model/traffic/address-record.ts';
 
 /** A render waits for these calls, and must go ahead during an outage. */
-const CALL_OPTIONS = { timeoutMs: 2_000 };
+const CALL_OPTIONS = { timeoutMs: 1_000 };
 
 export interface AddressRecord {
   /** Undefined if the record is invalid. */

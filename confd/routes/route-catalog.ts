@@ -187,8 +187,7 @@ export class RouteCatalog {
   #guardAddresses(): void {
     const { addressStore: store, isPreview = false } = this.#options;
     if (store === undefined) return;
-    const routed = this.#memory.list().map(({ service }) => service);
-    this.#holders = new AddressHolders(this.#memory.addressUsers, routed);
+    this.#holders = new AddressHolders(() => performance.now(), this.#memory.addressUsers);
     for (const name of this.#source.names()) this.#updateHolders(name);
     this.#guard = new AddressGuard(this.#holders, { store, isPreview, onChange: this.notifyChange });
   }

@@ -1,7 +1,8 @@
 /**
  * Keeps a user's routes away from an address that another user's routes already lead to, because they would lead past
- * that user's access rules. Roster cannot tell who really listens there, so the rule only keeps newcomers out: a user
- * who has once been admitted to an address is never rejected while the address stays in use.
+ * that user's access rules. Roster cannot tell who really listens there, so the rule only keeps out a newcomer that
+ * a renderer sees arriving next to a live instance. It never rejects a user who has been admitted to the address, and it
+ * never judges by age, which every restart changes.
  *
  * An instance without routes holds nothing. It has no such rules, and may be an exporter next to the real owner.
  */
@@ -9,35 +10,40 @@ import { compareCodeUnits, groupBy } from '../grouping.ts';
 import type { TakenAddress } from '../routing-report.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import { classifyAddress, normalizeAddress } from './address-class.ts';
-import { declaresRoutes, type RoutedInstance } from './claims.ts';
+import { declaresRoutes } from './claims.ts';
 
-/** How long newcomers stay out after the holder was last live, so that a restart or a failed check admits nobody. */
+/** How long an address is remembered after its holder was last live, so that a restart changes nothing. */
 export const ADDRESS_GRACE_MS = 60_000;
-
-type StoredInstance = Instance & Pick<RoutedInstance, 'created' | 'held'>;
+/** Each deploy to a fixed port adds one. */
+const SERVED_INSTANCES_MAX = 16;
 
 /** The users admitted to each address at which several users have met. */
 export type AddressUsers = Readonly<Record<string, readonly string[]>>;
 
 interface AddressState<T> {
   instances: readonly T[];
-  /** The instances that this renderer served before a newcomer arrived. */
-  served: ReadonlySet<string>;
+  /** The latest instances that this renderer has served here. */
+  served: readonly string[];
   /** The service that was last live here for an admitted user, and since when it no longer is. */
   holder?: { readonly service: string; readonly goneMs?: number };
 }
 
-/** Addresses are reused, so an instance that may be gone holds none. */
-const isLive = ({ held, state }: StoredInstance): boolean => !held && state !== 'failing' && state !== 'starting';
+/** Addresses are reused, so an instance that does not answer holds none. A held instance still gets requests. */
+const isLive = ({ state }: Instance): boolean => state !== 'failing' && state !== 'starting';
 
-const toKey = ({ name, id }: StoredInstance): string => `${name}/${id}`;
+const toKey = ({ name, id }: Instance): string => `${name}/${id}`;
 
-function toAddress({ ip, port, node }: StoredInstance): string {
+function toAddress({ ip, port, node }: Instance): string {
   const endpoint = formatEndpoint({ ip: normalizeAddress(ip), port });
   return node !== undefined && classifyAddress(ip) === 'loopback' ? `${endpoint} on ${node}` : endpoint;
 }
 
-export class AddressHolders<T extends StoredInstance> {
+function noteServed(state: AddressState<Instance>, instances: readonly Instance[]): void {
+  const keys = instances.filter(isLive).map(toKey);
+  state.served = [...state.served.filter((key) => !keys.includes(key)), ...keys].slice(-SERVED_INSTANCES_MAX);
+}
+
+export class AddressHolders<T extends Instance> {
   readonly #states = new Map<string, AddressState<T>>();
   /** Keyed by service. */
   readonly #addresses = new Map<string, ReadonlySet<string>>();
@@ -46,12 +52,14 @@ export class AddressHolders<T extends StoredInstance> {
   readonly #shared = new Set<string>();
   /** Examined only when a result is read, so that the order in which services are loaded does not matter. */
   readonly #changed = new Set<string>();
-  #previousServices: ReadonlySet<string>;
+  /** Since when each address has had no instance, oldest first. */
+  readonly #unused = new Map<string, number>();
+  readonly #now: () => number;
 
-  /** The arguments are what an earlier run has saved: its {@link admitted} users, and the services that it routed. */
-  constructor(admitted: AddressUsers = {}, previousServices: Iterable<string> = []) {
+  /** `now` is a clock in milliseconds, and `admitted` is what an earlier run has saved. */
+  constructor(now: () => number, admitted: AddressUsers = {}) {
+    this.#now = now;
     this.#admitted = new Map(Object.entries(admitted));
-    this.#previousServices = new Set(previousServices);
   }
 
   /** The instances whose users {@link decide} needs. */
@@ -75,7 +83,7 @@ export class AddressHolders<T extends StoredInstance> {
       toAddress,
     );
     for (const address of new Set([...(this.#addresses.get(service) ?? []), ...own.keys()])) {
-      const state = this.#states.get(address) ?? { instances: [], served: new Set() };
+      const state = this.#states.get(address) ?? { instances: [], served: [] };
       state.instances = [...state.instances.filter(({ name }) => name !== service), ...(own.get(address) ?? [])];
       this.#states.set(address, state);
       this.#changed.add(address);
@@ -86,9 +94,10 @@ export class AddressHolders<T extends StoredInstance> {
 
   /** Takes over what the store has recorded, so that every load balancer agrees. */
   adopt(recorded: AddressUsers): void {
-    for (const [address] of this.#listShared()) {
-      const users = recorded[address];
-      if (users !== undefined) this.#admitted.set(address, users);
+    for (const [address, users] of Object.entries(recorded)) {
+      if (!this.#states.has(address)) continue;
+      this.#admitted.set(address, users);
+      this.#shared.add(address);
     }
   }
 
@@ -96,35 +105,33 @@ export class AddressHolders<T extends StoredInstance> {
    * Returns the instances to reject. An instance whose user is unknown is served, but that counts as its admission only
    * if the store `hasAnswered`.
    */
-  decide(findUser: (instance: T) => string | undefined, nowMs: number, hasAnswered: boolean): TakenAddress[] {
+  decide(findUser: (instance: T) => string | undefined, hasAnswered: boolean): TakenAddress[] {
     return this.#listShared()
       .flatMap(([address, state]) => {
-        const rejected = this.#findRejected(address, state, findUser, nowMs);
-        if (hasAnswered) state.served = new Set(state.instances.filter((each) => !rejected.includes(each)).map(toKey));
+        const rejected = this.#findRejected(address, state, findUser);
+        if (hasAnswered)
+          noteServed(
+            state,
+            state.instances.filter((each) => !rejected.includes(each)),
+          );
         const reason = `${address} belongs to ${state.holder?.service}, which another user registered there first`;
         return rejected.map(({ name, id }) => ({ service: name, id, reason }));
       })
       .sort((a, b) => compareCodeUnits(a.service, b.service) || compareCodeUnits(a.id, b.id));
   }
 
-  #findRejected(
-    address: string,
-    state: AddressState<T>,
-    findUser: (each: T) => string | undefined,
-    nowMs: number,
-  ): T[] {
-    const known = state.instances
-      .toSorted((a, b) => a.created - b.created || compareCodeUnits(a.name, b.name))
-      .flatMap((instance) => {
-        const user = findUser(instance);
-        return user === undefined ? [] : { instance, user };
-      });
-    const listUsers = (some: typeof known): string[] => [...new Set(some.map(({ user }) => user))];
+  #findRejected(address: string, state: AddressState<T>, findUser: (each: T) => string | undefined): T[] {
+    const nowMs = this.#now();
+    const known = state.instances.flatMap((instance) => {
+      const user = findUser(instance);
+      return user === undefined ? [] : { instance, user };
+    });
+    const listUsers = (some: typeof known): string[] => [...new Set(some.map(({ user }) => user))].sort();
     let admitted = this.#admitted.get(address);
     if (admitted === undefined) {
       if (listUsers(known).length < 2) return [];
-      const served = known.filter(({ instance }) => state.served.has(toKey(instance)));
-      admitted = listUsers(served.length > 0 ? served : known.slice(0, 1));
+      const served = known.filter(({ instance }) => state.served.includes(toKey(instance)));
+      admitted = listUsers(served.some(({ instance }) => isLive(instance)) ? served : known);
       this.#admitted.set(address, admitted);
     }
     const own = known.filter(({ user }) => admitted.includes(user));
@@ -146,7 +153,10 @@ export class AddressHolders<T extends StoredInstance> {
   #listShared(): (readonly [string, AddressState<T>])[] {
     for (const address of this.#changed) this.#classify(address);
     this.#changed.clear();
-    this.#previousServices = new Set();
+    for (const [address, sinceMs] of this.#unused) {
+      if (this.#now() - sinceMs < ADDRESS_GRACE_MS) break;
+      for (const collection of [this.#states, this.#admitted, this.#shared, this.#unused]) collection.delete(address);
+    }
     return [...this.#shared].flatMap((address) => {
       const state = this.#states.get(address);
       return state === undefined ? [] : [[address, state] as const];
@@ -155,15 +165,13 @@ export class AddressHolders<T extends StoredInstance> {
 
   #classify(address: string): void {
     const state = this.#states.get(address);
-    if (state === undefined || state.instances.length === 0) {
-      for (const collection of [this.#states, this.#admitted, this.#shared]) collection.delete(address);
-    } else if (state.instances.length > 1 || this.#admitted.has(address)) {
-      this.#shared.add(address);
-      const previous = state.instances.filter(({ name }) => this.#previousServices.has(name));
-      if (previous.length > 0) state.served = new Set(previous.map(toKey));
-    } else {
+    if (state === undefined) return;
+    this.#unused.delete(address);
+    if (state.instances.length === 0) this.#unused.set(address, this.#now());
+    if (state.instances.length > 1 || this.#admitted.has(address)) this.#shared.add(address);
+    else {
       this.#shared.delete(address);
-      state.served = new Set(state.instances.map(toKey));
+      noteServed(state, state.instances);
     }
   }
 }

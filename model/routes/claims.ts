@@ -73,6 +73,9 @@ export function collectClaims(
         takenReasons.get(instance.id);
       if (rejection === undefined) declarations.push({ route, instance });
       else if (!route.options?.isInvalid) report(formatRoute(route), 'rejected', rejection);
+      // Its requests would otherwise reach a shorter route, which lacks its snippets.
+      if (rejection !== undefined && rejection === takenReasons.get(instance.id))
+        declarations.push({ route: { ...route, strip: false, options: { ...NO_OPTIONS, isInvalid: true } }, instance });
     }
   }
   const byKey = groupBy(declarations, ({ route }) => formatRouteKey(route));

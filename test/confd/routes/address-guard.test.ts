@@ -1,12 +1,12 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { AddressGuard } from '../../../confd/routes/address-guard.ts';
+import { AddressGuard, REFRESH_MS } from '../../../confd/routes/address-guard.ts';
 import { rosterError } from '../../../core/errors.ts';
 import type { CatalogInstance } from '../../../model/holds/tracked-instance.ts';
-import { AddressHolders } from '../../../model/routes/address-holders.ts';
+import { ADDRESS_GRACE_MS, AddressHolders } from '../../../model/routes/address-holders.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
@@ -65,7 +65,7 @@ it("no renderer serves a route to another user's address, and route list says wh
   await bob('sneak', 1, { routes: ['sneak.test'] });
   const listRoutes = async () => (await ctl('--user root:pw route list')).stdout;
   await expect.poll(listRoutes, POLL).toMatch(/sneak.*rejected.*10\.0\.0\.1:1 belongs to shop, which another user/s);
-  expect(first()).toBe('blog.test=2 shop.test=1 ');
+  expect(first()).toBe('blog.test=2 shop.test=1 sneak.test= ');
   const readTraffic = async (prefix: string) =>
     (await ctl(`--user root:pw get --prefix /_roster/traffic/${prefix}`)).stdout;
   await expect.poll(() => readTraffic('sneak/'), POLL).toContain('belongs to another service, which');
@@ -73,41 +73,64 @@ it("no renderer serves a route to another user's address, and route list says wh
 
   // The holder's agent restarts, which makes its instance the younger one.
   await ann('shop');
-  await expect.poll(first, POLL).toBe('blog.test=2 shop.test= ');
+  await expect.poll(first, POLL).toBe('blog.test=2 shop.test= sneak.test= ');
   await ann('shop', 1, { routes: ['shop.test'] });
-  await expect.poll(first, POLL).toBe('blog.test=2 shop.test=1 ');
+  await expect.poll(first, POLL).toBe('blog.test=2 shop.test=1 sneak.test= ');
   const second = startRenderer('lb2');
   await expect.poll(second, POLL).toBeDefined();
   expect(second()).toBe(first());
-
-  await Promise.all([ann('shop'), bob('sneak')]);
-  await expect.poll(() => readTraffic('/addresses/'), POLL).toBe('');
+  expect((await ctl('--user root:pw route list')).stderr).toBe('');
 }, 180_000);
 
+const create = (name: string, created: number, modified: number) =>
+  ({
+    name,
+    id: '1',
+    ip: '10.0.0.1',
+    port: 1,
+    protocol: 'tcp',
+    routes: ['a.test'],
+    created,
+    modified,
+  }) as unknown as CatalogInstance;
+
 it('a failed lookup keeps the known users, and does not hold up the render', async () => {
-  const create = (name: string, created: number, modified: number) =>
-    ({
-      name,
-      id: '1',
-      ip: '10.0.0.1',
-      port: 1,
-      protocol: 'tcp',
-      routes: ['a.test'],
-      created,
-      modified,
-    }) as unknown as CatalogInstance;
   const fail = () => Promise.reject(rosterError('NoLeader'));
   const lookUpUsers = async (instances: readonly CatalogInstance[]) =>
     instances.some(({ modified }) => modified > 1) ? fail() : instances.map(({ name }) => name);
-  const holders = new AddressHolders<CatalogInstance>();
+  const holders = new AddressHolders<CatalogInstance>(() => 0);
   const store = { lookUpUsers, list: fail, write: fail, delete: fail };
   const guard = new AddressGuard(holders, { store, isPreview: false, onChange: () => {} });
   onTestFinished(() => guard.close());
   holders.update('a', [create('a', 1, 1)]);
+  await guard.load();
   for (const modified of [1, 2]) {
     holders.update('b', [create('b', 2, modified)]);
     expect(guard.isLoaded).toBe(false);
     await guard.load();
     expect([guard.isLoaded, guard.taken]).toMatchObject([true, [{ service: 'b' }]]);
   }
+});
+
+it('deletes the record of an address that has been unused for a minute', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const records = new Map([['10.0.0.1:1', { users: ['a'], revision: 1 }]]);
+  const store = {
+    lookUpUsers: async () => ['a'],
+    list: async () => new Map(records),
+    write: async () => false,
+    delete: async (address: string) => records.delete(address),
+  };
+  const holders = new AddressHolders<CatalogInstance>(() => Date.now());
+  const guard = new AddressGuard(holders, { store, isPreview: false, onChange: () => {} });
+  onTestFinished(() => guard.close());
+  for (const instances of [[create('a', 1, 1)], []]) {
+    holders.update('a', instances);
+    await guard.load();
+  }
+  await vi.advanceTimersByTimeAsync(ADDRESS_GRACE_MS - REFRESH_MS);
+  expect(records.size).toBe(1);
+  await vi.advanceTimersByTimeAsync(2 * REFRESH_MS);
+  expect(records.size).toBe(0);
 });

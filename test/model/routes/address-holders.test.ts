@@ -8,9 +8,9 @@ const BASE = { id: '1', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', 
 const admin = { name: 'admin', user: 'ann', routes: ['admin.test'] };
 const blog = { name: 'blog', user: 'bob', routes: ['blog.test'] };
 
-function createRenderer(admitted: AddressUsers = {}, previous: string[] = []) {
-  const holders = new AddressHolders<CatalogInstance>(admitted, previous);
+function createRenderer(admitted: AddressUsers = {}) {
   let [created, nowMs] = [0, 0];
+  const holders = new AddressHolders<CatalogInstance>(() => nowMs, admitted);
   const build = (fields: Fields) => ({
     ...BASE,
     name: '',
@@ -21,7 +21,7 @@ function createRenderer(admitted: AddressUsers = {}, previous: string[] = []) {
     ...fields,
   });
   const decide = (hasAnswered = true) =>
-    holders.decide((each) => (hasAnswered ? (each as Fields).user : undefined), nowMs, hasAnswered);
+    holders.decide((each) => (hasAnswered ? (each as Fields).user : undefined), hasAnswered);
   const listTaken = () => decide().map(({ service }) => service);
   const load = (...all: Fields[]) => {
     const instances = all.map(build);
@@ -35,8 +35,12 @@ function createRenderer(admitted: AddressUsers = {}, previous: string[] = []) {
     holders,
     decide,
     load,
+    /** One after the other. */
     register: (...all: Fields[]) => {
-      load(...all);
+      for (const [at, { name }] of all.entries()) {
+        load(...all.slice(0, at + 1).filter((each) => each.name === name));
+        decide();
+      }
       return listTaken();
     },
     remove: (name: string) => {
@@ -51,8 +55,8 @@ function createRenderer(admitted: AddressUsers = {}, previous: string[] = []) {
 }
 
 it.each<[string, Fields[]]>([
-  ['an older service', [admin, blog]],
-  ['an older service that is loaded later', [blog, { ...admin, created: 0 }]],
+  ['the first user', [admin, blog]],
+  ['a held instance', [{ ...admin, held: true }, blog]],
   ['a drained service', [{ ...admin, state: 'draining' }, blog]],
   ['the same address in IPv6 form', [admin, { ...blog, ip: '::FFFF:10.0.0.1' }]],
   ["a user, for all of that user's services", [admin, blog, { ...admin, name: 'shop' }]],
@@ -71,7 +75,7 @@ it.each<[string, Fields[]]>([
     ],
   ],
   ['a failing instance', [{ ...admin, state: 'failing' }, blog]],
-  ['a held instance', [{ ...admin, held: true }, blog]],
+  ['an instance that turns healthy only next to it', [{ ...admin, state: 'failing' }, blog, admin]],
   ['a UDP port', [{ ...admin, protocol: 'udp' }, blog]],
   ['another port', [{ ...admin, port: 81 }, blog]],
   ['the same user', [{ ...admin, user: 'bob' }, blog]],
@@ -110,28 +114,42 @@ it('an old instance that moves to a used address is a newcomer, also after a fai
   expect([decide(false), wait(0)]).toEqual([[], ['blog']]);
 });
 
-it('an unused address belongs to the next user at once', () => {
-  const { holders, register, remove } = createRenderer();
+it('a port that is reused belongs to the next user at once, and its former user may return', () => {
+  const { register, remove } = createRenderer();
+  register(admin);
+  remove('admin');
+  expect([register(blog), register(admin)]).toEqual([[], []]);
+});
+
+it('a record outlasts a restart of all instances, and ends after a minute without any', () => {
+  const { holders, register, remove, wait } = createRenderer();
   register(admin, blog);
   for (const name of ['blog', 'admin']) remove(name);
-  expect([register(blog), holders.admitted, register(admin)]).toEqual([[], {}, ['admin']]);
+  expect([register(blog), register(admin)]).toEqual([['blog'], ['blog']]);
+  for (const name of ['blog', 'admin']) remove(name);
+  wait(ADDRESS_GRACE_MS);
+  expect([holders.admitted, register(blog), register(admin)]).toEqual([{}, [], ['admin']]);
 });
 
-it("a new renderer follows the record, not the instances' age", () => {
-  const { holders, load, wait } = createRenderer();
-  load(blog, admin);
-  holders.adopt({ '10.0.0.1:80': ['ann'] });
-  expect(wait(0)).toEqual(['blog']);
-});
+it.each([[[blog, admin]], [[blog]]])(
+  'a new renderer follows the record, also while the holder restarts',
+  (instances) => {
+    const { holders, load, wait } = createRenderer();
+    load(...instances);
+    holders.adopt({ '10.0.0.1:80': ['ann'] });
+    expect(wait(0)).toEqual(['blog']);
+  },
+);
 
 it('a renderer that restarts before the holder does waits for it', () => {
-  const { register, wait } = createRenderer({ '10.0.0.1:80': ['ann'] }, ['admin', 'blog']);
+  const { register, wait } = createRenderer({ '10.0.0.1:80': ['ann'] });
   expect([register(blog), wait(ADDRESS_GRACE_MS - 1), register(admin)]).toEqual(Array(3).fill(['blog']));
 });
 
-it('an upgraded renderer keeps serving what it served', () => {
-  const { register } = createRenderer({}, ['admin', 'blog']);
-  expect([register(blog, admin), register({ ...blog, name: 'late', user: 'cy' })]).toEqual([[], ['late']]);
+it('a renderer that finds an address shared without a record serves everyone there', () => {
+  const { load, wait, register } = createRenderer();
+  load(blog, admin);
+  expect([wait(0), register({ ...blog, name: 'late', user: 'cy' })]).toEqual([[], ['late']]);
 });
 
 it('enabling authentication rejects nothing that was served', () => {
