@@ -2,11 +2,12 @@
  * A root directory that contains only the executable and its required libraries. Running commands in it requires root
  * privileges.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { TestProcess } from '../e2e/discovery/harness.ts';
+import { listLibraries } from './libraries.ts';
 
 /** The glibc libraries and the three GCC runtime libraries. */
 const LIBRARY_PATTERN = /^(?:ld-linux-.*|lib(?:c|m|dl|pthread|stdc\+\+|gcc_s|atomic))\.so/;
@@ -22,7 +23,7 @@ export class BareRoot {
       mkdirSync(join(this.directory, path), { recursive: true });
     cpSync(executable, join(this.directory, 'usr/bin/roster'));
     symlinkSync('roster', join(this.directory, 'usr/bin/rosterctl'));
-    for (const [path] of execFileSync('ldd', [executable], { encoding: 'utf8' }).matchAll(/\/\S+(?= \()/g)) {
+    for (const path of listLibraries(executable)) {
       if (!LIBRARY_PATTERN.test(basename(path))) throw new Error(`the executable needs ${path}, too`);
       mkdirSync(join(this.directory, dirname(path)), { recursive: true });
       cpSync(realpathSync(path), join(this.directory, path));

@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import { vi } from 'vitest';
 import { BootedSystemd } from './booted.ts';
 import { resolveDebianPackagePath } from './debian-package.ts';
+import { listLibraries } from './libraries.ts';
 
 const BRIDGE = 'roster-hosts';
 /** The address at which the hosts reach the programs that the test starts. */
@@ -67,8 +68,7 @@ export class DebianHosts {
   /** Copies an executable from the local machine, along with any libraries that the host lacks. */
   install(address: string, program: string): void {
     const root = `/proc/${this.#hosts.get(address)!.pid}/root`;
-    const libraries = execFileSync('ldd', [program], { encoding: 'utf8' }).match(/(?<==> )\S+/g) ?? [];
-    for (const library of libraries) cpSync(library, root + library, { dereference: true, force: false });
+    for (const library of listLibraries(program)) cpSync(library, root + library, { dereference: true, force: false });
     cpSync(program, join(root, 'usr/sbin', basename(program)), { dereference: true });
   }
 

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { RunningDocker } from '../support/docker.ts';
+import { listLibraries } from './libraries.ts';
 
 const run = promisify(execFile);
 const APPLETS = ['sh', 'mkdir', 'chown', 'ls', 'ln', 'cp', 'grep', 'dirname', 'hostname', 'httpd', 'sleep'];
@@ -27,8 +28,7 @@ export async function importBaseImage(
     await cp(busybox, join(root, 'bin/busybox'));
     for (const applet of APPLETS) await symlink('busybox', join(root, 'bin', applet));
     if (includesExecutable) await cp(executable, join(root, 'usr/bin', basename(executable)));
-    const { stdout: libraries } = await run('ldd', [executable]);
-    for (const [path] of libraries.matchAll(/\/\S+(?= \()/g)) {
+    for (const path of listLibraries(executable)) {
       await mkdir(join(root, dirname(path)), { recursive: true });
       await cp(await realpath(path), join(root, path));
     }

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { RunningDocker } from '../support/docker.ts';
+import { listLibraries } from './libraries.ts';
 
 const run = promisify(execFile);
 const APPLETS = ['sh', 'env', 'mkdir', 'chown', 'ls', 'cat', 'rm', 'sed', 'uname', 'dirname', 'basename'];
@@ -45,8 +46,7 @@ async function buildRootFileSystem(root: string, cache: string, busybox: string)
   await writeFile(join(root, 'etc/passwd'), 'root:x:0:0:root:/root:/bin/sh\n');
 
   const node = process.execPath;
-  const { stdout: libraries } = await run('ldd', [node]);
-  for (const [path] of libraries.matchAll(/\/\S+(?= \()/g)) {
+  for (const path of listLibraries(node)) {
     await mkdir(join(root, dirname(path)), { recursive: true });
     await cp(await realpath(path), join(root, path));
   }
