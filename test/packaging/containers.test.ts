@@ -17,6 +17,7 @@ import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { copyCheckout } from './checkout.ts';
 import { findVolumePath, inspect, NETWORK, startServices, toContainerName } from './compose.ts';
 import { importBaseImage } from './image.ts';
+import { listLibraries } from './libraries.ts';
 import { importNodeImage } from './node-image.ts';
 
 const PAGE = fileURLToPath(new URL('../../docs/deploy.md', import.meta.url));
@@ -60,7 +61,8 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('container imag
       ((await engine.api('GET', `/images/${image}/json`)) as { Size: number }).Size;
     process.stdout.write(`image: ${Math.round((await readImageSize('roster')) / MEGABYTE)} MB\n`);
     // The image should contain only the executable and its required libraries.
-    expect(await readImageSize('roster')).toBeLessThan(statSync(executable!).size + 8 * MEGABYTE);
+    const bytes = [executable!, ...listLibraries(executable!)].reduce((sum, path) => sum + statSync(path).size, 0);
+    expect(await readImageSize('roster')).toBeLessThan(bytes + MEGABYTE);
     expect(await engine.api('GET', '/containers/roster/logs?stderr=1')).not.toContain('is accessible to other users');
     await engine.api('DELETE', '/containers/roster?force=1');
   });
