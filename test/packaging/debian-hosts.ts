@@ -68,7 +68,8 @@ export class DebianHosts {
   /** Copies an executable from the local machine, along with any libraries that the host lacks. */
   install(address: string, program: string): void {
     const root = `/proc/${this.#hosts.get(address)!.pid}/root`;
-    for (const library of listLibraries(program)) cpSync(library, root + library, { dereference: true, force: false });
+    for (const library of listLibraries(program).filter((path) => !path.includes('/ld-linux')))
+      cpSync(library, root + library, { dereference: true, force: false });
     cpSync(program, join(root, 'usr/sbin', basename(program)), { dereference: true });
   }
 
