@@ -15,7 +15,7 @@ import { declaresRoutes } from './claims.ts';
 /** How long an address is remembered after its holder was last live, so that a restart changes nothing. */
 export const ADDRESS_GRACE_MS = 60_000;
 /** Each deploy to a fixed port adds one. */
-const SERVED_INSTANCES_MAX = 16;
+const REMEMBERED_INSTANCES_MAX = 16;
 
 /** The users admitted to each address at which several users have met. */
 export type AddressUsers = Readonly<Record<string, readonly string[]>>;
@@ -24,6 +24,10 @@ interface AddressState<T> {
   instances: readonly T[];
   /** The latest instances that this renderer has served here. */
   served: readonly string[];
+  /** The latest instances of admitted users, each with its user. They stay admitted if their agent's user changes. */
+  own: readonly string[];
+  /** Since when the only user here has been an admitted one. */
+  aloneSinceMs?: number | undefined;
   /** The service that was last live here for an admitted user, and since when it no longer is. */
   holder?: { readonly service: string; readonly goneMs?: number };
 }
@@ -38,9 +42,11 @@ function toAddress({ ip, port, node }: Instance): string {
   return node !== undefined && classifyAddress(ip) === 'loopback' ? `${endpoint} on ${node}` : endpoint;
 }
 
+const remember = (known: readonly string[], keys: readonly string[]): string[] =>
+  [...known.filter((key) => !keys.includes(key)), ...keys].slice(-REMEMBERED_INSTANCES_MAX);
+
 function noteServed(state: AddressState<Instance>, instances: readonly Instance[]): void {
-  const keys = instances.filter(isLive).map(toKey);
-  state.served = [...state.served.filter((key) => !keys.includes(key)), ...keys].slice(-SERVED_INSTANCES_MAX);
+  state.served = remember(state.served, instances.filter(isLive).map(toKey));
 }
 
 export class AddressHolders<T extends Instance> {
@@ -54,6 +60,8 @@ export class AddressHolders<T extends Instance> {
   readonly #changed = new Set<string>();
   /** Since when each address has had no instance, oldest first. */
   readonly #unused = new Map<string, number>();
+  /** The addresses that had a record when the store was last read. */
+  #recorded: ReadonlySet<string> = new Set();
   readonly #now: () => number;
 
   /** `now` is a clock in milliseconds, and `admitted` is what an earlier run has saved. */
@@ -83,7 +91,7 @@ export class AddressHolders<T extends Instance> {
       toAddress,
     );
     for (const address of new Set([...(this.#addresses.get(service) ?? []), ...own.keys()])) {
-      const state = this.#states.get(address) ?? { instances: [], served: [] };
+      const state = this.#states.get(address) ?? { instances: [], served: [], own: [] };
       state.instances = [...state.instances.filter(({ name }) => name !== service), ...(own.get(address) ?? [])];
       this.#states.set(address, state);
       this.#changed.add(address);
@@ -94,11 +102,11 @@ export class AddressHolders<T extends Instance> {
 
   /** Takes over what the store has recorded, so that every load balancer agrees. */
   adopt(recorded: AddressUsers): void {
-    for (const [address, users] of Object.entries(recorded)) {
-      if (!this.#states.has(address)) continue;
-      this.#admitted.set(address, users);
-      this.#shared.add(address);
-    }
+    const previous = this.#recorded;
+    this.#recorded = new Set(Object.keys(recorded));
+    for (const address of previous.symmetricDifference(this.#recorded)) this.#changed.add(address);
+    for (const [address, users] of Object.entries(recorded))
+      if (this.#states.has(address)) this.#admitted.set(address, users);
   }
 
   /**
@@ -127,15 +135,26 @@ export class AddressHolders<T extends Instance> {
       return user === undefined ? [] : { instance, user };
     });
     const listUsers = (some: typeof known): string[] => [...new Set(some.map(({ user }) => user))].sort();
-    let admitted = this.#admitted.get(address);
-    if (admitted === undefined) {
-      if (listUsers(known).length < 2) return [];
-      const served = known.filter(({ instance }) => state.served.includes(toKey(instance)));
-      admitted = listUsers(served.some(({ instance }) => isLive(instance)) ? served : known);
-      this.#admitted.set(address, admitted);
+    const recorded = this.#admitted.get(address);
+    if (recorded === undefined && listUsers(known).length < 2) return [];
+    const served = known.filter(({ instance }) => state.served.includes(toKey(instance)));
+    const admitted = recorded ?? listUsers(served.some(({ instance }) => isLive(instance)) ? served : known);
+    const hadAdmittedUser = (each: T) => admitted.some((user) => state.own.includes(`${toKey(each)} ${user}`));
+    const own = known.filter(({ user, instance }) => admitted.includes(user) || hadAdmittedUser(instance));
+    const newcomers = known.filter(({ user }) => !listUsers(own).includes(user));
+    const admit = (some: typeof known) => this.#admitted.set(address, [...new Set([...admitted, ...listUsers(some)])]);
+    admit(own);
+    state.own = remember(
+      state.own,
+      own.map(({ instance, user }) => `${toKey(instance)} ${user}`),
+    );
+    const isAlone = newcomers.length === 0 && listUsers(own).length === 1;
+    state.aloneSinceMs = isAlone ? (state.aloneSinceMs ?? nowMs) : undefined;
+    if (nowMs - (state.aloneSinceMs ?? nowMs) >= ADDRESS_GRACE_MS) {
+      this.#admitted.delete(address);
+      this.#changed.add(address);
+      return [];
     }
-    const own = known.filter(({ user }) => admitted.includes(user));
-    const newcomers = known.filter(({ user }) => !admitted.includes(user));
     const live = own.find(({ instance }) => isLive(instance));
     if (live !== undefined) state.holder = { service: live.instance.name };
     else if (state.holder !== undefined) state.holder = { goneMs: nowMs, ...state.holder };
@@ -145,8 +164,7 @@ export class AddressHolders<T extends Instance> {
     if (state.holder !== undefined && nowMs - (state.holder.goneMs ?? nowMs) < ADDRESS_GRACE_MS)
       return newcomers.map(({ instance }) => instance);
     // A holder that is still registered gets the address back when it recovers.
-    if (own.length > 0 || newcomers.length === 0) return [];
-    this.#admitted.set(address, [...admitted, ...listUsers(newcomers)]);
+    if (own.length === 0) admit(newcomers);
     return [];
   }
 
@@ -166,9 +184,10 @@ export class AddressHolders<T extends Instance> {
   #classify(address: string): void {
     const state = this.#states.get(address);
     if (state === undefined) return;
-    this.#unused.delete(address);
-    if (state.instances.length === 0) this.#unused.set(address, this.#now());
-    if (state.instances.length > 1 || this.#admitted.has(address)) this.#shared.add(address);
+    if (state.instances.length > 0) this.#unused.delete(address);
+    else if (!this.#unused.has(address)) this.#unused.set(address, this.#now());
+    if (state.instances.length > 1 || this.#admitted.has(address) || this.#recorded.has(address))
+      this.#shared.add(address);
     else {
       this.#shared.delete(address);
       noteServed(state, state.instances);

@@ -74,6 +74,9 @@ it("no renderer serves a route to another user's address, and route list says wh
   // The holder's agent restarts, which makes its instance the younger one.
   await ann('shop');
   await expect.poll(first, POLL).toBe('blog.test=2 shop.test= sneak.test= ');
+  const early = startRenderer('lb3');
+  await expect.poll(early, POLL).toContain('sneak');
+  expect(early()).toBe('blog.test=2 sneak.test= ');
   await ann('shop', 1, { routes: ['shop.test'] });
   await expect.poll(first, POLL).toBe('blog.test=2 shop.test=1 sneak.test= ');
   const second = startRenderer('lb2');

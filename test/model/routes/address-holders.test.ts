@@ -157,3 +157,38 @@ it('enabling authentication rejects nothing that was served', () => {
   for (const each of [admin, blog]) register({ ...each, user: undefined });
   expect([register(admin), register(blog)]).toEqual([[], []]);
 });
+
+it('a record that is read before the services still applies', () => {
+  const { holders, load, wait } = createRenderer();
+  const recorded = { '10.0.0.1:80': ['ann'] };
+  holders.adopt(recorded);
+  load(blog);
+  expect(holders.contenders).toHaveLength(1);
+  holders.adopt(recorded);
+  expect(wait(0)).toEqual(['blog']);
+});
+
+it("an instance stays admitted when its agent's user changes", () => {
+  const { register, remove, wait } = createRenderer();
+  register(admin, blog);
+  remove('admin');
+  expect([register({ ...admin, user: 'cy' }), wait(ADDRESS_GRACE_MS)]).toEqual([['blog'], ['blog']]);
+});
+
+it('a record ends a minute after the newcomer has left, so that the port can be reused at once', () => {
+  const { holders, register, remove, wait } = createRenderer();
+  register(admin, blog);
+  remove('blog');
+  wait(ADDRESS_GRACE_MS);
+  expect(holders.admitted).toEqual({});
+  remove('admin');
+  expect(register(blog)).toEqual([]);
+});
+
+it('a record that is read late overrides a guess', () => {
+  const { holders, load, wait } = createRenderer();
+  load(blog, admin);
+  expect(wait(0)).toEqual([]);
+  holders.adopt({ '10.0.0.1:80': ['ann'] });
+  expect(wait(0)).toEqual(['blog']);
+});
