@@ -115,6 +115,6 @@ it.skipIf(root === undefined)('a cluster moves to tokens without a failed reques
 
   expect(await readCreation()).toBe(created);
   await hosts.run(AGENT, 'echo weight = 7 >> /etc/roster/services.d/web.toml; systemctl start roster-backup');
-  await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), POLL_OPTIONS).toContain('weight=7;');
+  await expect.poll(() => hosts.run(PROXY, 'cat /etc/nginx/nginx.conf'), POLL_OPTIONS).toContain('weight=7 ');
   expect(await hosts.run(AGENT, 'sort -u /run/responses')).toBe('web 200\n');
 });
