@@ -1,5 +1,6 @@
 /** Applies the rule for shared addresses with what the store knows, and records its decisions there. */
 import { isDeepStrictEqual } from 'node:util';
+import { isDenial } from '../../client/kv/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
@@ -28,7 +29,7 @@ export class AddressGuard {
   readonly #refreshTask: ScheduledTask;
   #users = new Map<string, string | undefined>();
   #taken: readonly TakenAddress[] = [];
-  /** The addresses whose records this renderer deletes once they are unused. */
+  /** The addresses whose records this renderer deletes once they are no longer shared. */
   readonly #recorded = new Set<string>();
   /** The writes that no render has to wait for. */
   #attemptedWrites: string | undefined;
@@ -73,10 +74,12 @@ export class AddressGuard {
     const holders = this.#holders;
     const before = [this.#taken, holders.admitted];
     // Without the load-balancer preset, a renderer has only its own decisions.
-    const records = await store.list().catch(ignoreStoreError);
-    holders.adopt(
-      Object.fromEntries([...(records ?? [])].flatMap(([key, { users }]) => (users ? [[key, users]] : []))),
-    );
+    const records = await store.list().catch((error: unknown) => {
+      if (!isDenial(error)) this.#refreshTask.runIn(REFRESH_MS);
+      return ignoreStoreError(error);
+    });
+    if (records !== undefined)
+      holders.adopt(Object.fromEntries([...records].flatMap(([key, { users }]) => (users ? [[key, users]] : []))));
     const asked = holders.contenders;
     const found = asked.length === 0 ? [] : await store.lookUpUsers(asked).catch(ignoreStoreError);
     // The store may have compacted the last write of a held instance.

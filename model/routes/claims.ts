@@ -5,7 +5,7 @@ import { isUsable } from '../services/catalog.ts';
 import type { Instance } from '../services/instance.ts';
 import { mergeOptions, NO_OPTIONS } from './options.ts';
 import { findAddressRejection, findRouteRejection } from './policy.ts';
-import { formatRoute, formatRouteKey, formatVariant, parseDeclaredRoutes, type Route } from './route.ts';
+import { formatRoute, formatRouteKey, formatVariant, parseDeclaredRoutes, type Route, toPlaceholder } from './route.ts';
 
 const QUOTED_ROUTE_CHARS_MAX = 100;
 const PLACEHOLDER_EFFECT = 'without a valid declaration, the route answers 503';
@@ -75,7 +75,7 @@ export function collectClaims(
       else if (!route.options?.isInvalid) report(formatRoute(route), 'rejected', rejection);
       // Its requests would otherwise reach a shorter route, which lacks its snippets.
       if (rejection !== undefined && rejection === takenReasons.get(instance.id))
-        declarations.push({ route: { ...route, strip: false, options: { ...NO_OPTIONS, isInvalid: true } }, instance });
+        declarations.push({ route: toPlaceholder(route), instance });
     }
   }
   const byKey = groupBy(declarations, ({ route }) => formatRouteKey(route));

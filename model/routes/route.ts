@@ -57,8 +57,16 @@ export function parseRouteOrPlaceholder(text: string): Route | undefined {
   const targetText = /^[^:,]*?(?=\s*:|,.*use=|\/\*:.*use=)/.exec(text.slice(0, ROUTE_CHARS_MAX))?.[0];
   const target = findUrlSyntax(text) ?? parseTarget(targetText ?? '');
   if (target instanceof InvalidRecord) return undefined;
-  return { ...target, strip: false, options: { ...NO_OPTIONS, isInvalid: true } };
+  return toPlaceholder(target);
 }
+
+/** Returns a route for the same host and path that answers 503. */
+export const toPlaceholder = ({ host, path }: Pick<Route, 'host' | 'path'>): Route => ({
+  host,
+  path,
+  strip: false,
+  options: { ...NO_OPTIONS, isInvalid: true },
+});
 
 /** Recognizes the colons that start no option. */
 function findUrlSyntax(text: string): InvalidRecord | undefined {

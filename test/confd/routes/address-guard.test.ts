@@ -137,3 +137,20 @@ it('deletes the record of an address that has been unused for a minute', async (
   await vi.advanceTimersByTimeAsync(2 * REFRESH_MS);
   expect(records.size).toBe(0);
 });
+
+it('reads the records again if the first read has failed', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const records = new Map([['10.0.0.1:1', { users: ['a'], revision: 1 }]]);
+  const list = vi.fn(async () => records).mockRejectedValueOnce(rosterError('NoLeader'));
+  const store = { lookUpUsers: async () => ['b'], list, write: async () => true, delete: async () => {} };
+  const holders = new AddressHolders<CatalogInstance>(() => Date.now());
+  const onChange = vi.fn();
+  const guard = new AddressGuard(holders, { store, isPreview: false, onChange });
+  onTestFinished(() => guard.close());
+  holders.update('b', [create('b', 1, 1)]);
+  await guard.load();
+  await vi.advanceTimersByTimeAsync(REFRESH_MS);
+  expect(guard.taken).toMatchObject([{ service: 'b' }]);
+  expect(onChange).toHaveBeenCalled();
+});
