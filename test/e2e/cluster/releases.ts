@@ -19,7 +19,7 @@ export interface VersionBuild {
   remove(): void;
 }
 
-/** Whether the commit and its packages exist locally. It is missing from source archives and shallow clones. */
+/** Whether the commit and its packages exist locally. The commit is missing from source archives and shallow clones. */
 export function hasCommit(commit: string): boolean {
   try {
     execFileSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT, stdio: 'ignore' });
