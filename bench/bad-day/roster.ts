@@ -19,8 +19,9 @@ export async function startRosterPlatform(hosts: DayHosts, proxy: DayProxy, cgro
   for (const host of Object.values(hosts).flat()) installCommands(host, endpoints);
   const operator = balancers[0]!;
   const rosterctl = (...args: string[]): Promise<string> => operator.read('rosterctl', ...args);
-  const publish = async (release: DayRelease, ...flags: string[]): Promise<void> =>
-    void (await rosterctl('config', 'publish', CONFIG_PREFIX, `release=${release}`, '-m', release, ...flags));
+  const publish = async (release: DayRelease, ...flags: string[]): Promise<void> => {
+    await rosterctl('config', 'publish', CONFIG_PREFIX, `release=${release}`, '-m', release, ...flags);
+  };
 
   const stores = members.map((host) => startMember(host, members));
   await Promise.all(workers.map((host) => startEngine(host, cgroup)));
@@ -42,10 +43,14 @@ export async function startRosterPlatform(hosts: DayHosts, proxy: DayProxy, cgro
     async deploy(release) {
       for (const host of workers) await deployContainers(host, release);
     },
-    scale: async (perHost, targets) => void (await Promise.all(targets.map((host) => scaleContainers(host, perHost)))),
+    scale: async (perHost, targets) => {
+      await Promise.all(targets.map((host) => scaleContainers(host, perHost)));
+    },
     publish,
     rollOut: (release) => publish(release, '--wait'),
-    rollBack: async () => void (await rosterctl('config', 'rollback', CONFIG_PREFIX, '--wait')),
+    rollBack: async () => {
+      await rosterctl('config', 'rollback', CONFIG_PREFIX, '--wait');
+    },
     async killLeader() {
       const rows = (await rosterctl('endpoint', 'status')).split('\n').map((row) => row.split(', '));
       await stores[rows.findIndex((row) => row.includes('true'))]!.stop('SIGKILL');

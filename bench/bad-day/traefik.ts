@@ -56,7 +56,9 @@ export async function startTraefikPlatform(hosts: DayHosts, cgroup: string): Pro
       // Swarm rejects changes while it elects a leader.
       if (!(await waitFor(scale, UPDATE_TIMEOUT_MS, POLL_MS))) throw new Error('Swarm did not scale the service');
     },
-    publish: async (release) => void (await update('api', release)),
+    publish: async (release) => {
+      await update('api', release);
+    },
     rollOut: (release) => update('api', release).then(() => awaitUpdate('api')),
     async rollBack() {
       if (!(await readState('api')).startsWith('rollback')) await service('rollback', '--detach', 'api');

@@ -24,5 +24,5 @@ export function withAbortCheck(signal: AbortSignal, check: () => void): AbortSig
 /** Returns a signal that aborts when either `lost` or `other` does. Reading it also re-evaluates `lost`. */
 export function combineWithLostSignal(lost: AbortSignal, other: AbortSignal | undefined): AbortSignal {
   if (other === undefined) return lost;
-  return withAbortCheck(AbortSignal.any([lost, other]), () => void lost.aborted);
+  return withAbortCheck(AbortSignal.any([lost, other]), () => lost.aborted);
 }

@@ -26,6 +26,7 @@ export async function refreshCluster(): Promise<void> {
 export const watchMembers = withRefCount(() => {
   // The server pushes an event as soon as a member comes or goes. Everything else is polled.
   const stop = effect(() => {
+    // oxlint-disable-next-line no-meaningless-void-operator -- reading a signal subscribes to it
     void membersVersion.value;
     untracked(() => void refreshCluster());
   });

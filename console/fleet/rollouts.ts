@@ -59,6 +59,7 @@ export const watchRollouts = withRefCount(() => {
 
 function pollHalts(): () => void {
   const ids = storedHaltIds.value;
+  // oxlint-disable-next-line no-meaningless-void-operator -- reading a signal subscribes to it
   void recheckRequests.value;
   let isStopped = false;
   let timer: ReturnType<typeof setTimeout> | undefined;

@@ -44,7 +44,7 @@ function createExhaustedMember(): RpcHarness {
     });
     r.ok('/etcdserverpb.KV/Txn', { success });
   }
-  r.context.reads.reserve(2 ** 20, { cancelled: false, onCancel: () => {} }, (share) => void (share as Reservation));
+  r.context.reads.reserve(2 ** 20, { cancelled: false, onCancel: () => {} }, (share) => share as Reservation);
   return r;
 }
 

@@ -44,7 +44,9 @@ describe.skipIf(chromiumPath === undefined)('failing requests in Chromium', () =
   async function publish(service: string, name: string, finding: Finding): Promise<void> {
     const key = formatTrafficKey(service, 'finding', name);
     await put(key, finding);
-    onTestFinished(async () => void (await succeed(`del ${key}`)));
+    onTestFinished(async () => {
+      await succeed(`del ${key}`);
+    });
   }
 
   async function logIn(token: string): Promise<Page> {

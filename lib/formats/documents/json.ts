@@ -40,7 +40,9 @@ function validateAndParse(text: string): Node | undefined {
   const enter = (offset: number): void => {
     if (++depth > DEPTH_MAX) throw new FormatError(TOO_DEEP_MESSAGE, text, offset);
   };
-  const leave = (): void => void depth--;
+  const leave = (): void => {
+    depth--;
+  };
   const onError = (code: number, offset: number): never => {
     const reason = printParseErrorCode(code)
       .replace(/\B[A-Z]/g, ' $&')

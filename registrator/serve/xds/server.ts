@@ -75,7 +75,9 @@ export async function serveXds(
     },
   });
   const http2: Http2Options = { onStream, maxConcurrentStreams: STREAMS_MAX, keepaliveTimeMs: KEEPALIVE_MS };
-  const accept = (socket: Socket): void => void new Http2Connection(socket, http2);
+  const accept = (socket: Socket): void => {
+    new Http2Connection(socket, http2);
+  };
   const server = tls === undefined ? createServer({ noDelay: true }, accept) : createTlsServer(accept, tls, log);
   server.maxConnections = CONNECTIONS_MAX;
   shareConnectionBudget(server);

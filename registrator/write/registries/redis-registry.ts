@@ -140,8 +140,9 @@ export class RedisRegistry implements Registry {
       renew: async (timeoutMs) =>
         (await this.#runScript(RENEW_SCRIPT, [LEASE_PREFIX + toHex(id)], [toHex(id), String(ttlMs)], { timeoutMs })) ===
         1,
-      revoke: async (callOptions = {}) =>
-        void (await this.#runScript(REVOKE_SCRIPT, [LEASE_PREFIX + toHex(id)], [toHex(id)], callOptions)),
+      revoke: async (callOptions = {}) => {
+        await this.#runScript(REVOKE_SCRIPT, [LEASE_PREFIX + toHex(id)], [toHex(id)], callOptions);
+      },
       onUnreachable: options.onUnreachable,
     });
     // The empty member keeps the set alive while the lease has no keys.

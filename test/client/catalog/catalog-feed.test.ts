@@ -146,7 +146,9 @@ const OUTPUTS: Record<string, CatalogOutput> = {
     return () => catalog.freshness;
   },
   async renderer(client, show) {
-    const onTouch = (): void => void (catalog.isReady(name) && show(catalog.select(name)));
+    const onTouch = (): void => {
+      if (catalog.isReady(name)) show(catalog.select(name));
+    };
     const catalog = new ServiceCatalog({ client, hold: { probe: false } }, silentLogger, {
       onImmediateChange: onTouch,
       onChange() {},

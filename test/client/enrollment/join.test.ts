@@ -279,7 +279,9 @@ it('treats a certificate without a name, as a proxy has, like no certificate', a
   onTestFinished(() => client.close());
   await expect(client.status(cluster.members[0]!.url)).rejects.toMatchObject({ code: 'UserEmpty' });
   expect((await cluster.ctl('auth disable')).stderr).toContain('now reject clients that have only a token');
-  onTestFinished(async () => void (await cluster.succeed('auth enable')));
+  onTestFinished(async () => {
+    await cluster.succeed('auth enable');
+  });
   await expect(client.range({ key: 'a' })).rejects.toMatchObject({ code: 'CertificateRequired' });
 });
 

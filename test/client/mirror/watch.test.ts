@@ -41,7 +41,9 @@ function startMonitor(client: KeyCalls, options: WatchOptions = {}) {
   const state = { confirmations: 0, doubts: [] as string[] };
   const heartbeat = {
     intervalMs: 50,
-    onConfirmed: () => void state.confirmations++,
+    onConfirmed: () => {
+      state.confirmations++;
+    },
     onUnconfirmed: ({ message }: Error) => void state.doubts.push(message),
   };
   const items = collect(client.watch('/w/', { prefix: true, heartbeat, ...options }));

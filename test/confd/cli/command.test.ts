@@ -213,7 +213,9 @@ describe('roster confd', () => {
       {
         environment: {},
         log: silentLogger,
-        onReady: () => void sessions++,
+        onReady: () => {
+          sessions++;
+        },
         onReload: (callback) => {
           reload = callback;
         },

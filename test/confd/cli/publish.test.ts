@@ -107,7 +107,9 @@ describe('--publish', () => {
     await defineResource('x', '{{#each (ls "/")}}{{this}} {{/each}}{{#gets "/*/*/*/*"}}{{key}}{{/gets}}', '');
     await fixture.writeResource('x', '[template]\nsrc = "x.hbs"\ndest = "OUT/x"\nkeys = ["/"]\n');
     let runs = 0;
-    const onRun = () => void runs++;
+    const onRun = () => {
+      runs++;
+    };
     const stop = run(['-publish', 'state', '-interval', '50ms'], { hooks: { onRun } });
     await expect
       .poll(() => readPublished())

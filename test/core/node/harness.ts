@@ -189,8 +189,10 @@ export class Bench {
       machine: this.machine,
       transport: { send: (messages) => void this.sent.push(...messages) },
       schedule: (run) => void this.turns.push(run),
-      scheduleIdle: (run, delayMs) =>
-        void (delayMs === undefined ? this.idleTasks.push(run) : this.delayedTasks.push({ run, delayMs })),
+      scheduleIdle: (run, delayMs) => {
+        if (delayMs === undefined) this.idleTasks.push(run);
+        else this.delayedTasks.push({ run, delayMs });
+      },
       crc32,
       clock: { nowMs: () => nowMs + this.elapsedMs },
       prng: new Prng(seed),

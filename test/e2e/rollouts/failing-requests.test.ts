@@ -87,7 +87,9 @@ describe.for(SETUPS)('%s', { ...CONCURRENT_TEST_OPTIONS, concurrent: TIER === 'c
         startTraffic('127.0.0.1', port, { site: SITE, perSecond: REQUESTS_PER_SECOND / balancers }),
       );
       const stopTraffic = async () => (await Promise.all(stops.map((stop) => stop()))).flat();
-      context.onTestFinished(async () => void (await stopTraffic()));
+      context.onTestFinished(async () => {
+        await stopTraffic();
+      });
 
       const { code, stderr } = await fleet.publish('bad', isCanary ? '--canary 1 --promote-after 1m' : '--wait');
       const haltedMs = Date.now();

@@ -84,7 +84,10 @@ async function register(fleet: Fleet, context: TestContext): Promise<void> {
 async function applyChange(fleet: Fleet, [method, effect]: Step, pool: string, release: number): Promise<void> {
   if (method === 'put') {
     await fleet.ctlOk(`put ${PREFIX}pool ${pool}`);
-    if (effect !== 'valid') return void (await waitUntil(async () => expect(await fleet.status()).toContain('halted')));
+    if (effect !== 'valid') {
+      await waitUntil(async () => expect(await fleet.status()).toContain('halted'));
+      return;
+    }
     await fleet.waitUntilServing(pool);
     return fleet.waitUntilSettled();
   }
@@ -116,7 +119,9 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
       const [[method, effect], pool, startMs] = [step, step.join('-'), performance.now()];
       const earlierResets = countResets(fleet);
       const stopTraffic = startTraffic('127.0.0.1', port);
-      context.onTestFinished(async () => void (await stopTraffic()));
+      context.onTestFinished(async () => {
+        await stopTraffic();
+      });
       if (method === 'promote') await fleet.ctlOk(`config publish ${PREFIX} pool=${pool} -m Test --canary 1 --wait`);
       const canaries = fleet.listInstancesByEvent(pool);
       expect(canaries).toHaveLength(method === 'promote' ? 1 : 0);

@@ -100,7 +100,15 @@ describe('a wrapped command', () => {
         address: LOOPBACK,
         ...overrides,
       },
-      { client: agentClient, log, signals, stdio: 'ignore', onReady: () => void readyCalls++ },
+      {
+        client: agentClient,
+        log,
+        signals,
+        stdio: 'ignore',
+        onReady: () => {
+          readyCalls++;
+        },
+      },
     );
     return running;
   }

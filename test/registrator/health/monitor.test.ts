@@ -96,7 +96,11 @@ describe('HealthMonitor', () => {
   it('re-evaluates a service only when one of its own checks changes', async () => {
     const count = 300;
     let serializations = 0;
-    const details = { toJSON: () => void serializations++ };
+    const details = {
+      toJSON: () => {
+        serializations++;
+      },
+    };
     const run = async () => {
       throw new Error('no');
     };

@@ -115,7 +115,9 @@ it('writes the keys and hold markers that a full recomputation yields, after any
 
 it('does not look at unchanged entries', async () => {
   const { state, entries, reconciler } = await start();
-  onTestFinished(async () => void (await reconciler.close()));
+  onTestFinished(async () => {
+    await reconciler.close();
+  });
   state.set('a', web('a'));
   await reconciler.written();
   const reads = vi.fn();
@@ -131,7 +133,9 @@ it('does not look at unchanged entries', async () => {
 
 it('repeats the changes of a pass that failed before it wrote them', async () => {
   const { state, markerClient, reconciler } = await start();
-  onTestFinished(async () => void (await reconciler.close()));
+  onTestFinished(async () => {
+    await reconciler.close();
+  });
   state.set('a', web('a'));
   await reconciler.written();
   vi.spyOn(markerClient, 'txn').mockRejectedValueOnce(rosterError('NoLeader'));
@@ -142,7 +146,9 @@ it('repeats the changes of a pass that failed before it wrote them', async () =>
 
 it('retries a rejected marker retraction in the next pass', async () => {
   const { state, markerClient, reconciler } = await start();
-  onTestFinished(async () => void (await reconciler.close()));
+  onTestFinished(async () => {
+    await reconciler.close();
+  });
   state.set('a', web('a'));
   await reconciler.written();
   const txn = vi.spyOn(markerClient, 'txn').mockRejectedValue(rosterError('PermissionDenied'));
@@ -156,7 +162,9 @@ it('retries a rejected marker retraction in the next pass', async () => {
 
 it('repairs unchanged keys when a conflicting write reveals that they differ', async () => {
   const { state, reconciler } = await start();
-  onTestFinished(async () => void (await reconciler.close()));
+  onTestFinished(async () => {
+    await reconciler.close();
+  });
   for (const id of ['a', 'b', 'c']) state.set(id, web(id));
   await reconciler.written();
   const rival = await client.keepLease(6_000);

@@ -23,7 +23,9 @@ beforeAll(async () => {
   store = await startStore();
   client = new Client({ endpoints: [store.endpoint] });
 });
-beforeEach(async () => void (await client.delete('/', { prefix: true })));
+beforeEach(async () => {
+  await client.delete('/', { prefix: true });
+});
 afterAll(async () => {
   client?.close();
   await store?.stop();
@@ -49,7 +51,9 @@ async function start(initial: readonly AgentService[], isReplica = false) {
       markers: { client, writer: 'h1', isReplica },
     },
   );
-  onTestFinished(async () => void (await reconciler.close()));
+  onTestFinished(async () => {
+    await reconciler.close();
+  });
   reconciler.start();
   await reconciler.written();
   const replace = (next: readonly AgentService[]): Promise<void> => {

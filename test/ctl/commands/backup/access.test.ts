@@ -79,7 +79,9 @@ async function startArchiver(store: Store, user = 'root:pw'): Promise<() => Prom
     interrupt.abort();
     return running;
   };
-  onTestFinished(async () => void (await stop()));
+  onTestFinished(async () => {
+    await stop();
+  });
   await waitForArchive(store);
   return stop;
 }

@@ -40,7 +40,9 @@ async function diagnose(token = rootToken): Promise<string[]> {
 
 async function put(key: string, record: object): Promise<void> {
   await succeed(`put ${key} ${JSON.stringify(record)}`);
-  onTestFinished(async () => void (await succeed(`del ${key}`)));
+  onTestFinished(async () => {
+    await succeed(`del ${key}`);
+  });
 }
 
 /** `lb-1` has applied the instances of `shop`. */
@@ -53,7 +55,9 @@ async function addLoadBalancer(): Promise<void> {
 async function addOutdatedUser(name: string, flags = ''): Promise<void> {
   await succeed(`user add ${name} --no-password --preset agent ${flags}`.trim());
   await succeed(`user add ${name} --preset application --prefix /config/ --service shop`);
-  onTestFinished(async () => void (await succeed(`user delete ${name}`)));
+  onTestFinished(async () => {
+    await succeed(`user delete ${name}`);
+  });
   const role = `roster:agent:${name}`;
   for (const { key, range_end } of (await client.call(rpcs.roleGet, { role })).perm) {
     if (key.startsWith(TRAFFIC_PREFIX)) await client.call(rpcs.roleRevokePermission, { role, key, range_end });

@@ -88,6 +88,8 @@ export async function startFakeFleet({ canReadNodes = true, isReachable = true, 
       const [text, { headers }] = [await response.text(), response];
       return { index: Number(headers.get('x-consul-index')), headers, text, body: response.ok && JSON.parse(text) };
     },
-    close: async () => void (await Promise.all([catalog.close(), nodes.close()])),
+    close: async () => {
+      await Promise.all([catalog.close(), nodes.close()]);
+    },
   };
 }

@@ -438,7 +438,9 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await edge.start(nginx, 'front');
     await rollOut('POST', deployments, 'v1');
     const stopTraffic = startTraffic('127.0.0.1', edge.port);
-    onTestFinished(async () => void (await stopTraffic()));
+    onTestFinished(async () => {
+      await stopTraffic();
+    });
     await rollOut('PUT', `${deployments}/front`, 'v2');
     await expect.poll(() => fixture.instances('front')).toHaveLength(20);
     const snapshot = async () => [edge.generation, await fixture.listRevisions()];

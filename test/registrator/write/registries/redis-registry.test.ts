@@ -14,7 +14,9 @@ registryConformance('a simulated Redis', async () => {
       const redis = open();
       return { registry: new RedisRegistry(redis), close: () => redis.disconnect() };
     },
-    put: async (key, value) => void (await direct.set(key, value)),
+    put: async (key, value) => {
+      await direct.set(key, value);
+    },
     close: async () => direct.disconnect(),
   };
 });

@@ -25,7 +25,9 @@ function createEtcdFixture(connect: () => Client, stop: () => Promise<void>): Re
       const client = connect();
       return { registry: new EtcdRegistry(client), close: () => client.close() };
     },
-    put: async (key, value) => void (await direct.put(key, value)),
+    put: async (key, value) => {
+      await direct.put(key, value);
+    },
     async close() {
       direct.close();
       await stop();
@@ -62,7 +64,9 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
         const redis = connect(server.port);
         return { registry: new RedisRegistry(redis), close: () => redis.disconnect() };
       },
-      put: async (key, value) => void (await direct.set(key, value)),
+      put: async (key, value) => {
+        await direct.set(key, value);
+      },
       async close() {
         direct.disconnect();
         await server.stop();

@@ -22,7 +22,9 @@ function createFixture(state: { leader?: bigint; appliedIndex?: number; voters?:
     machine: { confState: createConfState(state.voters ?? [1n, 2n, 3n]), membership } as ReadinessOptions['machine'],
     log: pino({}, { write: (line: string) => void lines.push(line) }),
     patienceMs: LEADER_WAIT_MS,
-    publish: async () => void published++,
+    publish: async () => {
+      published++;
+    },
     reachable: () => ['m2'],
     onJoined: () => {
       joined = true;

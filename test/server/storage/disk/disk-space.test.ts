@@ -8,7 +8,14 @@ const GIB = 1024 ** 3;
 function createFixture() {
   const lines: string[] = [];
   const databases = { pendingBytes: 0, reusableBytes: 0, isCommitting: false, lacksRoom: false };
-  const wal = { isOutOfSpace: false, roomBytes: 0, retries: 0, retrySpace: () => void wal.retries++ };
+  const wal = {
+    isOutOfSpace: false,
+    roomBytes: 0,
+    retries: 0,
+    retrySpace: () => {
+      wal.retries++;
+    },
+  };
   const log = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
   const disk = new DiskSpace({ databasePath: () => tmpdir(), databases, logPath: '/log', wal, log });
   return { disk, databases, wal, lines };

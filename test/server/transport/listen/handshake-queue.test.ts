@@ -37,7 +37,10 @@ it('starts handshakes after queued requests, newest first, and skips disconnecte
   for (const name of ['first', 'left', 'second', 'left', 'third']) {
     const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
     const [socket] = await once(server, 'connection');
-    onTestFinished(() => void [client.destroy(), socket.destroy()]);
+    onTestFinished(() => {
+      client.destroy();
+      socket.destroy();
+    });
     client.write(name);
     if (name === 'left') client.end();
     await once(socket, name === 'left' ? 'close' : 'data');

@@ -124,7 +124,9 @@ const PATH_OPERATIONS = {
   stat: (path: string) => toStats(find(path)),
   /** An unknown type, for which the product makes no synchronous calls. */
   statfs: () => ({ type: 0 }),
-  mkdir: (path: string) => void (inodes.has(path) || create(path, createInode('directory'))),
+  mkdir: (path: string) => {
+    if (!inodes.has(path)) create(path, createInode('directory'));
+  },
   rm: (path: string) => change(path, false, () => void inodes.delete(path)),
   unlink: (path: string) => change(path, false, () => void inodes.delete(path)),
   link: (from: string, to: string) => change(to, true, () => void create(to, find(from))),
