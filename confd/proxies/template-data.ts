@@ -5,19 +5,24 @@ import type { Refusals } from '../routes/refusals.ts';
 import type { TemplateData } from '../templates/go/template-data.ts';
 import type { RouteSource } from '../templates/sources/routes.ts';
 import { listHttpsHosts } from './caddy/https-hosts.ts';
+import { listRequestHeaders as listCaddyHeaders } from './caddy/request-headers.ts';
 import type { ChallengeData } from './common/challenge.ts';
-import { groupSites } from './common/host-groups.ts';
+import { listAllAliases } from './common/header-aliases.ts';
+import { formatTrie, groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
 import { applyIncludes, type ProxySite } from './common/sites.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
+import { listRequestHeaders as listHaproxyHeaders } from './haproxy/request-headers.ts';
 import { formatWorkerIdentity } from './haproxy/worker-identity.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
+import { type AdaptedSites, adaptSites } from './nginx/adapt-sites.ts';
 import { matchClientCertificateSites } from './nginx/client-certificates.ts';
+import { choosePoolSize } from './nginx/connection-pools.ts';
+import { canRemoveAliases } from './nginx/header-aliases.ts';
 import { MAIN_FILE } from './nginx/main-file.ts';
-import { addLocations } from './nginx/route-locations.ts';
 import { parseDirectives } from './nginx/syntax.ts';
-import { listUpstreams, renameUpstreams } from './nginx/upstreams.ts';
+import { listUpstreams } from './nginx/upstreams.ts';
 import { acceptAll, applyOptions, type Judge } from './options/apply-options.ts';
 
 const DEFAULT_TIMEOUT_MS = 60_000;
@@ -45,14 +50,17 @@ export function buildTemplateData(sources: DataSources): { data: TemplateData; r
   const included = applyIncludes(judge ? routes.sitesWithOptions() : routes.sites(), includes);
   const { sites, refusals } = applyOptions(included, { includes, settings, judge: judge ?? acceptAll });
   const global = includes.texts.get(GLOBAL) ?? '';
-  const adapted = settings.name === 'nginx' ? addLocations(renameUpstreams(sites), global) : sites;
-  return { data: describe(adapted, global, sources), refusals };
+  const adapted = settings.name === 'nginx' ? adaptSites(sites, global) : { sites, global, removesAliases: true };
+  return { data: describe(adapted, sources), refusals };
 }
 
-function describe(sites: readonly ProxySite[], global: string, sources: DataSources): TemplateData {
-  const { settings, routes, standalone, saveTable, isReserved = () => false } = sources;
+function describe({ sites, global, removesAliases }: AdaptedSites, sources: DataSources): TemplateData {
+  const { settings, routes, includes, standalone, saveTable, isReserved = () => false } = sources;
   const httpsHosts = settings.name === 'caddy' ? listHttpsHosts(routes.sites(), isReserved) : [];
   const secured = new Set(httpsHosts);
+  const mainFile = settings.name === 'nginx' && standalone === undefined ? readFileOrEmpty(MAIN_FILE) : undefined;
+  const listGrpcSites = (): ProxySite[] =>
+    sites.filter((site) => site.routes.some(({ options }) => options && options.grpc));
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
@@ -81,9 +89,7 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
     },
     get groups() {
       const needsClientCertificate =
-        settings.name === 'nginx'
-          ? matchClientCertificateSites(global, standalone ? '' : readFileOrEmpty(MAIN_FILE))
-          : () => false;
+        settings.name === 'nginx' ? matchClientCertificateSites(global, mainFile ?? '') : () => false;
       return groupSites(sites).map(({ pattern, sites }) => ({
         pattern,
         sites,
@@ -95,12 +101,31 @@ function describe(sites: readonly ProxySite[], global: string, sources: DataSour
     get upstreams() {
       return listUpstreams(sites);
     },
+    get poolSize() {
+      return choosePoolSize(listUpstreams(sites).length, mainFile);
+    },
+    removesAliases,
+    // nginx's variable for a trusted proxy's X-Forwarded-Proto would also match a client's alias.
+    get allowsUnderscores() {
+      if (!removesAliases || settings.trustedProxies.length > 0) return false;
+      return canRemoveAliases(includes.texts.values(), mainFile ?? '');
+    },
+    get headerAliases() {
+      return listAllAliases(includes.texts.values(), listCaddyHeaders);
+    },
+    get aliasPattern() {
+      const aliases = listAllAliases(includes.texts.values(), listHaproxyHeaders);
+      return aliases.length === 0 ? '' : formatTrie(aliases);
+    },
+    get hasUnlistedGrpc() {
+      return listGrpcSites().some(({ host }) => host === '' || saveTable === undefined);
+    },
     get routeMap() {
       return saveTable?.(formatRouteMap(sites), 'map') ?? '';
     },
     get certificateList() {
       const choices = routes.certificateChoices();
-      return (choices.size > 0 && saveTable?.(formatCertificateList(choices), 'list')) || '';
+      return (choices.size > 0 && saveTable?.(formatCertificateList(choices, listGrpcSites()), 'list')) || '';
     },
   };
 }

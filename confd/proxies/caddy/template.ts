@@ -9,6 +9,7 @@ import {
   formatHttpsPort,
   HEADER,
   LOOP,
+  type ProxyBuild,
   REMOVED_HEADERS,
   type TemplateOptions,
   toSeconds,
@@ -57,20 +58,48 @@ const CHALLENGE = `
 		}
 {{- end}}{{end}}`;
 
-/** Caddy applies only one `servers` block to each port, so the trusted proxies are added to the user's blocks too. */
-function formatGlobalOptions({ build, trustedProxies }: TemplateOptions): string {
-  const trust =
-    trustedProxies.length === 0
-      ? ''
-      : `\n\t\ttrusted_proxies static ${trustedProxies.join(' ')}\n\t\ttrusted_proxies_strict`;
-  const settings = `${isAtLeast(build, '2.7') ? '\n\t\tenable_full_duplex' : ''}${trust}`;
-  const include = trust
-    ? `regexReplaceAll "(?m)^[ \\t]*servers\\\\b[^#\\n]*[{]" . ${JSON.stringify(`$0${trust}\n`)}`
-    : '.';
-  return `${settings && `{{if not (regexMatch "(?m)^[ \\t]*servers[ \\t]*[{]" (or .GlobalInclude ""))}}\n\tservers {${settings}\n\t}{{end}}`}
+/** Whether global.conf has a line that starts with `pattern`. */
+const globalHas = (pattern: string): string => `(regexMatch "(?m)^[ \\t]*${pattern}" (or $.GlobalInclude ""))`;
+
+/**
+ * Before 2.9, HTTP/3 connections keep the routes that they started with. Since then, the matchers answer early data with 425,
+ * and only 2.11 can refuse it.
+ */
+function formatProtocols(build: ProxyBuild): string {
+  if (isAtLeast(build, '2.11')) return '"\\n\\t\\t0rtt off"';
+  return `(or (and (not ${globalHas('protocols\\\\s')}) "\\n\\t\\tprotocols h1 h2") "")`;
+}
+
+/** Caddy applies only one `servers` block to each port, so these settings start the user's blocks too, which may override them. */
+function formatGlobalOptions({ build, trustedProxies, maxTimeoutMs }: TemplateOptions): string {
+  // Since 2.11.5, the defaults would reject large cookies, and end a quiet streaming call after a minute.
+  const isStrict = isAtLeast(build, '2.11.5');
+  const lines = [
+    ...(isAtLeast(build, '2.7') ? ['enable_full_duplex'] : []),
+    ...(trustedProxies.length > 0
+      ? [`trusted_proxies static ${trustedProxies.join(' ')}`, 'trusted_proxies_strict']
+      : []),
+    'max_header_size 1MiB',
+    'timeouts {',
+    '\tread_header 60s',
+    ...(isStrict ? [`\tread_body_idle ${toSeconds(maxTimeoutMs)}`] : []),
+    '}',
+  ];
+  return `
+{{- $servers := print ${formatProtocols(build)} ${JSON.stringify(lines.map((line) => `\n\t\t${line}`).join(''))}}}
+{{- if not ${globalHas('servers[ \\t]*[{]')}}}
+	servers { {{- $servers}}
+	}
+{{- end}}
 {{- with .GlobalInclude}}
-{{${include}}}
+{{regexReplaceAll "(?m)^[ \\t]*servers\\\\b[^#\\n]*[{]" . (print "$0" $servers "\\n")}}
 {{- end}}`;
+}
+
+/** The directives of a copy may set headers whose aliases nothing removes. */
+function formatAliasRemoval({ isCopy }: TemplateOptions): string {
+  const all = '\n\t\trequest_header -*_*';
+  return isCopy ? all : `{{range .HeaderAliases}}\n\t\trequest_header -{{.}}{{else}}${all}{{end}}`;
 }
 
 const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])';
@@ -133,7 +162,7 @@ export function formatCaddyTemplate(options: TemplateOptions): string {
   const logFields =
     '\n\t\tlog_append route {http.vars.route}\n\t\tlog_append instance {http.reverse_proxy.upstream.hostport}';
   return `${HEADER}
-{{- $counts := .CountsFile}}
+{{- $counts := .CountsFile}}{{$hasHttps := .SecureHosts}}
 {
 {{- with .RunDir}}
 	admin "unix/{{.}}/admin.sock"
@@ -153,7 +182,7 @@ http://
 https://{{.}}{{end}}{{else}}
 {{- range routes}}{{$host := .Host}}{{if ${IS_ELIGIBLE}}}
 {{- range .Routes}}{{if not .Inherited}},
-https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} { {{- ""}}${ifLogging('\n\tlog')}${CERTIFICATES}
+https://{{$host}}{{$hasHttps = true}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} { {{- ""}}${ifLogging('\n\tlog')}${CERTIFICATES}
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@bad_host not header_regexp Host (?i)${VALID_HOST}
 	@loop header_regexp Cdn-Loop ${LOOP}
@@ -174,8 +203,7 @@ https://{{$host}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} { {{- ""}}${ifLogg
 		respond @bad_host "Bad Request" 400
 		respond @loop "Loop Detected" 508${CHALLENGE}
 {{- /* The connection would become a tunnel past the routes. */}}
-		request_header @h2c -Upgrade
-		request_header -*_*
+		request_header @h2c -Upgrade${formatAliasRemoval(options)}
 ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -${name}`).join('\n')}${formatForwarding(options)}
 {{- range $group, $_ := or .Groups routes}}
 {{- $sites := list .}}{{if $}}{{$sites = .Sites}}{{end}}
@@ -247,7 +275,7 @@ health checks, because errors on one URL would count against every instance.
 {{- end}}
 						versions {{if not .GRPC}}1.1{{else if .HTTPS}}2{{else}}h2c 2{{end}}
 {{- end}}
-{{- /* A reused connection that the instance has just closed cannot be told from a crash, so none is reused. */}}
+{{- /* If an instance drops a GET on a reused connection, Go's HTTP client repeats it, and no setting prevents that. */}}
 						keepalive off
 					}
 				}
@@ -269,5 +297,12 @@ health checks, because errors on one URL would count against every instance.
 		respond "{http.error.status_text}"
 	}
 }
+{{- /* Caddy would answer any other host with an empty 200. */}}
+{{- if $hasHttps}}
+
+https:// { {{- ""}}${hasAccessLog ? '\n\tlog' : ''}
+	respond "Not Found" 404
+}
+{{- end}}
 `;
 }

@@ -52,8 +52,8 @@ function formatPattern(sites: readonly ProxySite[]): string {
   return `${exact ? '' : ANY_LABEL}${formatTrie(sites.map(({ host }) => host.replace('*', '')).sort())}`;
 }
 
-/** `names` are distinct and sorted. */
-function formatTrie(names: readonly string[]): string {
+/** Returns a pattern that matches exactly `names`, which are distinct and sorted. */
+export function formatTrie(names: readonly string[]): string {
   const [first, last] = [names[0]!, names.at(-1)!];
   if (names.length === 1) return escapeDots(first);
   let length = 0;

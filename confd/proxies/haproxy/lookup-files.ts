@@ -14,6 +14,7 @@ const RECENT_FILES_KEPT = 10;
 const NAMES_PER_LINE = 50;
 const EXCLUSIONS_MAX = 2_000;
 const EXCLUSION_CHARS_MAX = 65_000;
+const HTTP2 = ' [alpn h2,http/1.1]';
 
 /**
  * Maps each site's key to its digest, and `/KEY/PATH/` to the backend. HAProxy selects the longest matching path. `+KEY`
@@ -49,21 +50,27 @@ function formatGuards({ key, guards }: ProxySite): string {
 }
 
 /**
- * Limits each certificate to the names for which it was chosen. `choices` maps names to files in `crt-base`. HAProxy prefers a
- * wildcard with a better key type to an exact name, unless the wildcard's own line excludes that name.
+ * Limits each certificate to the names for which it was chosen, and offers HTTP/2 to `grpcSites`. `chosen` maps names to files in
+ * `crt-base`. HAProxy prefers a wildcard with a better key type to an exact name, unless the wildcard's own line excludes that name.
  */
-export function formatCertificateList(choices: ReadonlyMap<string, string>): string {
+export function formatCertificateList(
+  chosen: ReadonlyMap<string, string>,
+  grpcSites: readonly Pick<ProxySite, 'host' | 'certificate'>[] = [],
+): string {
+  const grpc = new Map(grpcSites.flatMap(({ host, certificate }) => (certificate ? [[host, certificate]] : [])));
+  const choices = new Map([...chosen, ...grpc]);
+  const formatFile = (name: string): string => `${basename(choices.get(name)!)}${grpc.has(name) ? HTTP2 : ''}`;
   const lines: string[] = [];
   const all = [...choices.keys()].sort();
   const exact = all.filter((name) => !isWildcard(name));
   const covered = groupBy(exact, toWildcard);
   for (const wildcard of all.filter(isWildcard)) {
-    let line = `${basename(choices.get(wildcard)!)} ${wildcard}`;
+    let line = `${formatFile(wildcard)} ${wildcard}`;
     for (const name of covered.get(wildcard)?.slice(0, EXCLUSIONS_MAX) ?? [])
       if (line.length < EXCLUSION_CHARS_MAX) line += ` !${name}`;
     lines.push(`${line}\n`);
   }
-  for (const [file, names] of groupBy(exact, (name) => basename(choices.get(name)!))) {
+  for (const [file, names] of groupBy(exact, formatFile)) {
     for (let at = 0; at < names.length; at += NAMES_PER_LINE)
       lines.push(`${file} ${names.slice(at, at + NAMES_PER_LINE).join(' ')}\n`);
   }

@@ -10,6 +10,7 @@ import {
   formatHttpsPort,
   HEADER,
   LOOP,
+  type ProxyBuild,
   REMOVED_HEADERS,
   type TemplateOptions,
   toSeconds,
@@ -23,6 +24,23 @@ const HOPS_MAX = 5;
 /** HAProxy limits the words and the length of a line. */
 const RANGES_PER_LINE = 40;
 
+/**
+ * If an instance drops a request that came over HTTP/2, earlier versions tell the client that it was never processed. The client
+ * then repeats it, and nothing is logged or counted.
+ */
+const hasSafeHttp2 = (build: ProxyBuild): boolean => isAtLeast(build, '3.0');
+
+/** gRPC needs HTTP/2 in any version. The certificate list offers it to those hosts alone. */
+function formatProtocols({ build }: TemplateOptions): string {
+  return `alpn ${hasSafeHttp2(build) ? 'h2,' : '{{if $.HasUnlistedGrpc}}h2,{{end}}'}http/1.1`;
+}
+
+/** The directives of a copy may set headers whose aliases nothing removes. */
+function formatAliasRemoval({ isCopy }: TemplateOptions): string {
+  const all = '_ -m sub';
+  return `http-request del-header ${isCopy ? all : `{{with .AliasPattern}}'^{{.}}$' -m reg{{else}}${all}{{end}}`}`;
+}
+
 /** Sets the client's address and scheme. Before version 2.5, the address outlives the request, so it is reset first. */
 function formatForwarding({ trustedProxies }: TemplateOptions): string {
   const scheme = `
@@ -33,7 +51,7 @@ function formatForwarding({ trustedProxies }: TemplateOptions): string {
     'var(sess.peer) -m ip',
     ...Array.from({ length: HOPS_MAX }, (_, at) => `req.hdr_ip(x-forwarded-for,-${at + 1})`),
   ];
-  const lines = ['tcp-request session set-var(sess.peer) src', 'http-request set-src var(sess.peer)'];
+  const lines = ['http-request set-src var(sess.peer)'];
   let trustedHops = '';
   for (const [hop, source] of hops.slice(0, -1).entries()) {
     for (let at = 0; at < trustedProxies.length; at += RANGES_PER_LINE)
@@ -43,7 +61,7 @@ function formatForwarding({ trustedProxies }: TemplateOptions): string {
   }
   const proto = 'req.hdr(x-forwarded-proto,-1),lower';
   lines.push(`http-request set-var(txn.scheme) ${proto} if trusted0 { ${proto} -m str http https }`);
-  return [scheme, ...lines].join('\n  ');
+  return `\n  tcp-request session set-var(sess.peer) src${[scheme, ...lines].join('\n  ')}`;
 }
 
 function formatRedirect({ redirectsToHttps, httpPort, httpsPort }: TemplateOptions): string {
@@ -113,8 +131,8 @@ global
   stats socket "${socket}" mode 600 level admin
 {{- end}}
   hard-stop-after ${toSeconds(oldWorkerTimeoutMs)}
+{{- /* An old worker has the old instances and rules, so its idle clients get only a moment to send one last request. */}}${since('2.6', 'close-spread-time 1s')}
   ssl-default-bind-options ssl-min-ver TLSv1.2
-  tune.h2.initial-window-size 1048576
 {{- if .CertificateList}}
   crt-base {{haproxyQuote certificates.Directory}}
 {{- end}}
@@ -128,7 +146,7 @@ defaults
   log global
   option httplog
   option dontlognull${since('2.6', 'option idle-close-on-response')}
-{{- /* A reused connection that the instance has just closed cannot be told from a crash, so none is reused. */}}
+{{- /* If an instance drops a request on a reused connection, HAProxy has the client repeat it, and counts no failure. */}}
   option http-server-close
   http-reuse never
   retry-on conn-failure
@@ -147,7 +165,7 @@ defaults
 frontend routes
   ${bind(httpPort)}
 {{- with certificates}}
-  ${bind(httpsPort)} ssl strict-sni alpn h2,http/1.1 {{with $.CertificateList}}crt-list {{haproxyQuote .}}{{else}}crt {{haproxyQuote .Directory}}{{end}}
+  ${bind(httpsPort)} ssl strict-sni ${formatProtocols(options)} {{with $.CertificateList}}crt-list {{haproxyQuote .}}{{else}}crt {{haproxyQuote .Directory}}{{end}}
   description certificates {{.Digest}}
 {{- end}}${hasAccessLog ? '' : '\n  no log'}
 {{- /* This timeout also ends a silent streaming call, and cannot be set per route. */}}
@@ -174,7 +192,7 @@ frontend routes
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
   http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }${CHALLENGE}${formatRedirect(options)}${GUARDS}
-  http-request del-header _ -m sub
+  ${formatAliasRemoval(options)}
 {{- /* The connection would become a tunnel past the routes. */}}
   http-request del-header Upgrade if { req.hdr(upgrade) -m beg -i h2 }
   http-request set-header CDN-Loop "roster, %[req.fhdr(cdn-loop)]"
@@ -182,7 +200,7 @@ frontend routes
   http-request set-header X-Forwarded-For %[req.hdr(x-real-ip)]
   http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
   http-request set-header X-Forwarded-Host %[req.fhdr(host)]
-${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}
+${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}${since('2.6', 'http-after-response set-header Connection close if { stopping } !{ status 101 }')}
   use_backend probe if probe
 {{- with .RouteMap}}
   use_backend '%[str(/),concat(,txn.site),concat(,txn.path),map_beg("{{.}}",not_found)]'

@@ -1,8 +1,11 @@
 /** The directives that the template shares with the locations of routes that have options. */
+import { listAliases, OWN_HEADERS } from '../common/header-aliases.ts';
 import { ATTEMPTS_MAX, REMOVED_HEADERS } from '../common/setup.ts';
 
 /** By name. An empty value removes the header. */
-export const REQUEST_HEADERS: Readonly<Record<string, string>> = {
+export type Headers = Readonly<Record<string, string>>;
+
+export const REQUEST_HEADERS: Headers = {
   Host: '$host$roster_port',
   Upgrade: '$roster_upgrade',
   Connection: '$roster_connection',
@@ -14,6 +17,13 @@ export const REQUEST_HEADERS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(REMOVED_HEADERS.map((name) => [name, '""'])),
   'CDN-Loop': '"roster, $http_cdn_loop"',
 };
+
+export const ALIAS_HEADERS: Headers = Object.fromEntries(listAliases(OWN_HEADERS).map((name) => [name, '""']));
+
+export const formatHeaders = (headers: Headers, separator = ' '): string =>
+  Object.entries(headers)
+    .map(([name, value]) => `proxy_set_header ${name} ${value};`)
+    .join(separator);
 
 /** nginx's own retries would repeat a request that an instance has received. The location `retry` never does. */
 export const formatBuffering = (retry: string): string =>

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
+import { GENERATED_MARK } from '../common/setup.ts';
 import { listMatches, MAIN_FILE } from './main-file.ts';
 import { parseDirectives } from './syntax.ts';
 
@@ -31,7 +32,7 @@ function listIncludedFiles(pattern: string): string[] {
   return existsSync(dirname(pattern)) ? listMatches(resolve(pattern)) : [];
 }
 
-/** Returns the directives with each `include` replaced by its files. Throws an {@link UnsupportedInclude}. */
+/** Returns the directives with each `include` replaced by its files, except Roster's. Throws an {@link UnsupportedInclude}. */
 export function listStatements(text: string, directives = parseDirectives(text), depth = 0): NginxStatement[] {
   return directives.flatMap(({ words: [name = '', ...values], start, end, children = [] }) => {
     if (name !== 'include')
@@ -39,6 +40,9 @@ export function listStatements(text: string, directives = parseDirectives(text),
     const [pattern = ''] = values;
     if (depth === NESTING_MAX)
       throw new UnsupportedInclude(`include ${pattern}: includes form a cycle, or nest more than ${NESTING_MAX} deep`);
-    return listIncludedFiles(pattern).flatMap((file) => listStatements(readFileOrEmpty(file), undefined, depth + 1));
+    return listIncludedFiles(pattern)
+      .map((file) => readFileOrEmpty(file))
+      .filter((included) => !included.startsWith(GENERATED_MARK))
+      .flatMap((included) => listStatements(included, undefined, depth + 1));
   });
 }

@@ -5,7 +5,7 @@
 import { hasOptions } from '../../routes/refusals.ts';
 import { ATTEMPTS_MAX } from '../common/setup.ts';
 import type { AppliedOptions, ProxyRoute, ProxySite } from '../common/sites.ts';
-import { formatBuffering, formatRetryCondition, REQUEST_HEADERS } from './directives.ts';
+import { formatBuffering, formatRetryCondition, type Headers } from './directives.ts';
 import { listStatements, type NginxStatement } from './included-files.ts';
 import { parseDirectives } from './syntax.ts';
 
@@ -36,15 +36,21 @@ type Parse = (text: string) => readonly NginxStatement[];
 interface Context {
   readonly global: readonly NginxStatement[];
   readonly host: readonly NginxStatement[];
+  /** Roster's own. */
+  readonly headers: Headers;
 }
 
 /** `sites` have their final upstream names. The snippets' own locations join the site's include files. */
-export function addLocations(sites: readonly ProxySite<ProxyRoute>[], globalInclude: string): ProxySite<ProxyRoute>[] {
+export function addLocations(
+  sites: readonly ProxySite<ProxyRoute>[],
+  globalInclude: string,
+  headers: Headers,
+): ProxySite<ProxyRoute>[] {
   const parsed = new Map<string, readonly NginxStatement[]>();
-  const parse: Parse = (text) => parsed.get(text) ?? parsed.set(text, listStatements(text)).get(text)!;
+  const parse: Parse = (text) => parsed.getOrInsertComputed(text, listStatements);
   return sites.map((site) => {
     if (!hasOptions(site)) return site;
-    const context = { global: parse(globalInclude), host: site.includes.flatMap(parse) };
+    const context = { global: parse(globalInclude), host: site.includes.flatMap(parse), headers };
     const snippets = new Set(site.routes.flatMap(({ options }) => (options ? options.includes : [])));
     const routes = site.routes.map((route) => {
       const { options } = route;
@@ -155,13 +161,13 @@ function repeatLists(own: readonly NginxStatement[], context: Context, grpc: boo
 const toGrpc = (text: string): string => text.replace(/^proxy_/, 'grpc_');
 
 /** A more specific file replaces a header. gRPC has its own directive, but gets the headers that are set for HTTP too. */
-function listHeaders(own: readonly NginxStatement[], { host }: Context, grpc: boolean): string[] {
+function listHeaders(own: readonly NginxStatement[], context: Context, grpc: boolean): string[] {
   const directive = grpc ? 'grpc_set_header' : 'proxy_set_header';
   if (!grpc && select(own, directive).length === 0) return [];
   const headers = new Map(
-    Object.entries(REQUEST_HEADERS).map(([name, value]) => [name.toLowerCase(), `proxy_set_header ${name} ${value};`]),
+    Object.entries(context.headers).map(([name, value]) => [name.toLowerCase(), `proxy_set_header ${name} ${value};`]),
   );
-  for (const statement of [...host, ...own]) {
+  for (const statement of [...context.host, ...own]) {
     const { name, values, text } = statement;
     const header = values[0]?.toLowerCase() ?? '';
     if (name === directive && own.includes(statement)) headers.delete(header);

@@ -18,7 +18,8 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
-import { formatBuffering, formatRetryCondition, REQUEST_HEADERS } from './directives.ts';
+import { IDLE_TIMEOUT } from './connection-pools.ts';
+import { ALIAS_HEADERS, formatBuffering, formatHeaders, formatRetryCondition, REQUEST_HEADERS } from './directives.ts';
 
 const CONNECTIONS_PER_WORKER = 8_192;
 
@@ -37,6 +38,8 @@ const DEFAULTS = [
   'proxy_request_buffering off',
   'proxy_buffer_size 16k',
   'proxy_buffers 8 16k',
+  'proxy_headers_hash_max_size 4096',
+  'proxy_headers_hash_bucket_size 128',
   'proxy_connect_timeout 1s',
   'proxy_read_timeout 60s',
   `proxy_next_upstream_tries ${ATTEMPTS_MAX}`,
@@ -147,8 +150,12 @@ export function formatNginxTemplate(options: TemplateOptions): string {
   const defaults = [...DEFAULTS, ...http2Defaults].map(
     (line) => `{{- if not (in $overridden "${line.split(' ')[0]}")}}\n  ${line};{{end}}`,
   );
-  const headers = Object.entries(REQUEST_HEADERS).map(([name, value]) => `  proxy_set_header ${name} ${value};`);
-  const noKeepAlive = isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : '';
+  const noPool = isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : '';
+  const pool = `{{if and .Pooled $.PoolSize}}\n  keepalive {{$.PoolSize}}; keepalive_timeout ${IDLE_TIMEOUT};{{else}}${noPool}{{end}}`;
+  // The directives of a copy may set headers whose aliases nothing removes.
+  const underscores = options.isCopy
+    ? ''
+    : `{{if and $ $.AllowsUnderscores (not (in $overridden "underscores_in_headers"))}}\n  underscores_in_headers on;{{end}}`;
   // An empty path selects stderr. /dev/stdout cannot be opened if it is a socket, as it is under systemd.
   const accessLog = `{{if .RunDir}}""{{else}}${findAccessLog(build)}{{end}} roster if=$roster_logged`;
   return `${HEADER}
@@ -196,7 +203,7 @@ ${formatMainStart(options)}
 {{- /* Errors on one URL count against an instance too. If they rule out every instance, the backups keep serving. */}}
 {{- if gt (len .Servers) 1}}{{range .Servers}}
   server {{.Endpoint}} weight={{.Weight}} max_fails=0 backup;
-{{- end}}{{end}}${noKeepAlive}
+{{- end}}{{end}}
 {{- end}}
 
 {{- with certificates}}
@@ -215,17 +222,17 @@ log_format roster_route_counts '${COUNTS_FORMAT}';
 {{- /* Only a failed connection moves a client: to the next instance on the ring, where it would be after a removal. */}}
 upstream {{.Name}} {
   hash $roster_session consistent;{{range .Servers}}
-  server {{.Endpoint}} weight={{.Weight}} max_fails=0;{{end}}${noKeepAlive}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=0;{{end}}${pool}
 }
 upstream {{.Name}}.retry {
   hash $roster_session consistent;{{range .Servers}}
-  server {{.Endpoint}} weight={{.Weight}} max_fails=1 fail_timeout=2s;{{end}}${noKeepAlive}
+  server {{.Endpoint}} weight={{.Weight}} max_fails=1 fail_timeout=2s;{{end}}${noPool}
 }
 {{- else}}
-upstream {{.Name}} { {{- template "upstream" .}}
+upstream {{.Name}} { {{- template "upstream" .}}${pool}
 }
 {{- end}}{{end}}{{else}}{{range routes}}{{range .Routes}}{{if and .Servers (not .Inherited)}}
-upstream {{sha256sum .Upstream}} { {{- template "upstream" .}}
+upstream {{sha256sum .Upstream}} { {{- template "upstream" .}}${noPool}
 }
 {{- end}}{{end}}{{end}}{{end}}
 
@@ -268,15 +275,17 @@ server {
 {{- range $sites}}
   if ($roster_probe = "@{{.Host}}") { return 200 {{.Digest}}; }
 {{- end}}
-{{- /* A reused connection that the instance has just closed cannot be told from a crash, so none is reused. */}}
-  set $roster_connection close;
-  if ($http_upgrade ~* ^websocket$) { set $roster_connection upgrade; set $roster_upgrade websocket; }
+{{- /* Without a pool, the instance is asked to close first, because that side's port stays blocked for a minute. */}}
+  set $roster_connection {{if and $ $.PoolSize}}""{{else}}close{{end}};
   if ($http_host ~ "(?<roster_suffix>:[0-9]+)$") { set $roster_port $roster_suffix; }${formatRedirect(options)}
   set $roster_prefix "";
   set $roster_path "";
   set $roster_upstream "";
-${defaults.join('\n')}
-${headers.join('\n')}
+${defaults.join('\n')}${underscores}
+  ${formatHeaders(REQUEST_HEADERS, '\n  ')}
+{{- if and $ $.RemovesAliases}}
+  ${formatHeaders(ALIAS_HEADERS, '\n  ')}
+{{- end}}
 {{- if $}}{{range $site := $sites}}{{with .Guards}}
   set $roster_key "$roster_site $request_uri";
   if ($roster_key ~* "^\\Q{{$site.Host}}\\E [^?]*${UNREADABLE_PATH}") { return 400; }
@@ -297,13 +306,17 @@ ${headers.join('\n')}
 {{- if .Strip}} set $roster_prefix {{.Path}};{{end}}
 {{- if not .Servers}} set $roster_location @503; }
 {{- else if and $ .Options}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; set $roster_own {{$name}}:;
+{{- if and .Options.HTTPS (or .Inherited (not $site.Exact))}} set $roster_connection close;{{end}}
 {{- with .Options.Cookie}} set $roster_cookie {{.}}; set $roster_session $cookie_{{.}};{{end}} }
 {{- .Options.Locations}}
 {{- else}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; }
   location @{{$name}} { {{$settings}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
   location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
 {{- end}}
-{{- end}}{{end}}${formatClientCertificateRule(options)}
+{{- end}}{{end}}
+{{- /* These schemes authenticate the connection, which another client must not inherit. */}}
+  if ($http_authorization ~* "^(?:ntlm|negotiate) ") { set $roster_connection close; }
+  if ($http_upgrade ~* ^websocket$) { set $roster_connection upgrade; set $roster_upgrade websocket; }${formatClientCertificateRule(options)}
 {{range $includes}}
 {{.}}
 {{end}}

@@ -24,16 +24,24 @@ export function renameUpstreams(sites: readonly ProxySite<ProxyRoute>[]): ProxyS
   return sites.map((site) => ({ ...site, routes: site.routes.map(rename) }));
 }
 
+/**
+ * nginx pools connections by address. Those of an `https` route with several hosts would reach one host with the server name of
+ * another.
+ */
+const canPool = ({ exact }: ProxySite, { options }: SiteRoute): boolean => options === false || !options.https || exact;
+
+type Upstream = Pick<SiteRoute, 'name' | 'servers'> & { readonly sticky: boolean; readonly pooled: boolean };
+
 /** Routes that strip their path come first, because nginx searches for their upstreams on every request. */
-export function listUpstreams(
-  sites: readonly ProxySite[],
-): (Pick<SiteRoute, 'name' | 'servers'> & { sticky: boolean })[] {
+export function listUpstreams(sites: readonly ProxySite[]): Upstream[] {
   return sites
-    .flatMap(({ routes }) => routes.filter(({ inherited, servers }) => !inherited && servers.length > 0))
-    .sort((a, b) => Number(b.strip) - Number(a.strip))
-    .map(({ upstream, servers, options }) => ({
-      name: upstream,
-      servers,
-      sticky: options !== false && options.sticky,
+    .flatMap((site) => site.routes.map((route) => ({ site, route })))
+    .filter(({ route }) => !route.inherited && route.servers.length > 0)
+    .sort((a, b) => Number(b.route.strip) - Number(a.route.strip))
+    .map(({ site, route }) => ({
+      name: route.upstream,
+      servers: route.servers,
+      sticky: route.options !== false && route.options.sticky,
+      pooled: canPool(site, route),
     }));
 }

@@ -36,3 +36,23 @@ it("excludes the hosts with their own certificate from a wildcard, within HAProx
   expect(format(list('h')).split(' ').length).toBeLessThan(2_048);
   expect(format(list('h'.repeat(59))).length).toBeLessThan(65_535);
 });
+
+it('offers HTTP/2 only to the hosts with a grpc route', () => {
+  const choices = new Map([
+    ['*.a.test', '/copies/w.pem'],
+    ['b.test', '/copies/x.pem'],
+    ['c.test', '/copies/x.pem'],
+  ]);
+  const sites = [
+    { host: 'rpc.a.test', certificate: '/copies/w.pem' },
+    { host: 'b.test', certificate: '/copies/x.pem' },
+    { host: 'plain.test', certificate: '' },
+  ];
+  expect(formatCertificateList(choices, sites).split('\n')).toEqual([
+    'w.pem *.a.test !rpc.a.test',
+    'x.pem [alpn h2,http/1.1] b.test',
+    'x.pem c.test',
+    'w.pem [alpn h2,http/1.1] rpc.a.test',
+    '',
+  ]);
+});

@@ -76,6 +76,8 @@ it.each(PROXY_NAMES)('renders the largest table of routes with options within th
   const snippet = `proxy_set_header A ${'a'.repeat(900)};`;
   const text = render(name, [...own, `*.0.${domain}/b${path}`], { 'snippets/a': snippet });
   expect(text.split(snippet).length).toBeGreaterThan({ nginx: 8_400, haproxy: 1_400, caddy: 2_100 }[name]);
+  // nginx has no room to remove the aliases of its headers.
+  expect(text).not.toContain('underscores_in_headers');
 });
 
 it.each<[Record<string, string>, string]>([

@@ -1,0 +1,107 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { PROXY_NAMES } from '../../../confd/proxies/common/settings.ts';
+import { renderSample } from './sample-sites.ts';
+
+const DEBIAN_VERSIONS = { nginx: '1.22.1', haproxy: '2.6.12', caddy: '2.6.2' };
+const PLAIN = { web: ['shop.example.com'] };
+
+// Update these with `npx vitest run -u test/confd/proxies/built-in.test.ts`, and read the diff.
+it.each(PROXY_NAMES)('renders the example for %s', async (name) => {
+  const snippet = readFileSync(
+    new URL(`../../../examples/routes/snippets/${name}/password.conf`, import.meta.url),
+    'utf8',
+  );
+  const text = renderSample(name, {
+    version: DEBIAN_VERSIONS[name],
+    services: {
+      web: ['shop.example.com', '*.preview.test'],
+      api: ['shop.example.com/api:strip'],
+      admin: ['admin.example.com:https:sticky:use=password'],
+      orders: ['rpc.example.com:grpc:timeout=5m'],
+    },
+    // A user keeps HAProxy's example independent of who runs the test.
+    files: { 'snippets/password': snippet.trim(), ...(name === 'haproxy' && { global: '  user haproxy' }) },
+  });
+  await expect(text).toMatchFileSnapshot(`rendered/${name}.conf`);
+});
+
+describe('HAProxy', () => {
+  it.each([
+    ['2.6.12', PLAIN, 'alpn http/1.1'],
+    ['2.6.12', { rpc: ['rpc.example.com:grpc'] }, 'alpn h2,http/1.1'],
+    ['3.0.11', PLAIN, 'alpn h2,http/1.1'],
+  ])('%s with %j offers %s', (version, services, alpn) => {
+    expect(/alpn \S+/.exec(renderSample('haproxy', { version, services }))?.[0]).toBe(alpn);
+  });
+
+  it('runs its session rule before the request rules, which HAProxy 3.4 otherwise warns of', () => {
+    const text = renderSample('haproxy', { version: '3.4.0', services: PLAIN, trustedProxies: ['10.0.0.0/8'] });
+    expect(/\w+-request/.exec(text.slice(text.indexOf('frontend')))?.[0]).toBe('tcp-request');
+  });
+});
+
+describe('Caddy', () => {
+  const listSettings = (version: string, global?: string) =>
+    renderSample('caddy', { version, services: PLAIN, files: global === undefined ? {} : { global } }).match(
+      /servers.*|protocols.*|0rtt.*|read_body_idle.*/g,
+    );
+
+  it('offers HTTP/3 only where it can refuse early data', () => {
+    expect(listSettings('2.10.2')).toEqual(['servers {', 'protocols h1 h2']);
+    expect(listSettings('2.11.2')).toEqual(['servers {', '0rtt off']);
+    expect(listSettings('2.11.5')).toEqual(['servers {', '0rtt off', 'read_body_idle 86400s']);
+  });
+
+  it("adds its settings to the user's blocks, and keeps the user's protocols", () => {
+    expect(listSettings('2.6.2', 'servers {\nmetrics\n}')).toEqual(['servers {', 'protocols h1 h2']);
+    expect(listSettings('2.6.2', 'servers {\nprotocols h1\n}')).toEqual(['servers {', 'protocols h1']);
+    expect(listSettings('2.6.2', 'servers :80 {\nmetrics\n}')).toEqual([
+      'servers {',
+      'protocols h1 h2',
+      'servers :80 {',
+      'protocols h1 h2',
+    ]);
+  });
+});
+
+describe('nginx', () => {
+  const render = (route: string) => renderSample('nginx', { version: '1.22.1', services: { web: [route] } });
+
+  it.each([
+    ['*.example.com', true],
+    ['shop.example.com:https', true],
+    ['*.example.com:https', false],
+  ])('pools the connections of %s: %s', (route, isPooled) => {
+    const text = render(route);
+    expect(/keepalive \d/.test(text)).toBe(isPooled);
+    expect(/roster_upstream \w.*roster_connection close/.test(text)).toBe(!isPooled);
+  });
+});
+
+describe('underscores in header names', () => {
+  const dropsAll = (text: string) =>
+    /_ -m sub|-\*_\*/.test(text) || (/^http \{/m.test(text) && !/underscores_in/.test(text));
+
+  it.each([
+    ['haproxy', 'http-request del-header X-Auth- -m beg'],
+    ['haproxy', 'http-request lua.login'],
+    ['haproxy', 'http-request set-header "$HEADER" 1'],
+    ['caddy', 'request_header -X-Auth-*'],
+    ['caddy', 'import /etc/caddy/login'],
+    ['nginx', 'more_clear_input_headers X-Auth-*;'],
+    ['nginx', 'proxy_set_header A-B-C-D-E-F-G-H 1;'],
+  ] as const)('are all dropped by %s next to: %s', (name, text) => {
+    const sample = { version: DEBIAN_VERSIONS[name], services: PLAIN };
+    expect(dropsAll(renderSample(name, sample))).toBe(false);
+    expect(dropsAll(renderSample(name, { ...sample, files: { 'all-hosts': text } }))).toBe(true);
+  });
+
+  it.each(PROXY_NAMES)("are all dropped by a copy of %s's template", (name) => {
+    expect(dropsAll(renderSample(name, { version: DEBIAN_VERSIONS[name], services: PLAIN, isCopy: true }))).toBe(true);
+  });
+
+  it('are all dropped by nginx behind trusted proxies', () => {
+    expect(dropsAll(renderSample('nginx', { version: '1.22.1', services: PLAIN, trustedProxies: ['::1'] }))).toBe(true);
+  });
+});
