@@ -16,6 +16,7 @@ import {
 } from '../../server/programs/setup/services.ts';
 import type { SettingsFile } from '../../server/programs/setup/settings-file.ts';
 import { httpsFlags, planHttps } from './https.ts';
+import { setUpKernel } from './kernel-settings.ts';
 import { type ProxyPlan, planProxyFiles } from './proxy-files.ts';
 
 const DEFAULT_CONF_DIR = '/etc/confd';
@@ -60,7 +61,14 @@ export async function planRouting(file: SettingsFile, flags: Flags): Promise<() 
   notes.push(...setConfirmation(file, plan, flags));
   if (values['acme-email'] !== '' && !plan.settings.redirectsToHttps && !given.has('https-redirect'))
     notes.push('note: plain HTTP is still served; to redirect it to HTTPS, run again with --https-redirect');
-  return async () => [...(await applyHttps()), ...plan.apply(), ...notes];
+  // HAProxy resets its connections to instances, which blocks no port, and keeps its listeners across a reload.
+  const needsKernelSettings = values.output === '' && values.proxy !== 'haproxy';
+  return async () => [
+    ...(await applyHttps()),
+    ...plan.apply(),
+    ...(needsKernelSettings ? setUpKernel() : []),
+    ...notes,
+  ];
 }
 
 /** Returns notes to print. Certbot creates its directory only with the first certificate. */
