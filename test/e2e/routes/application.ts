@@ -2,13 +2,14 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { type AddressInfo, connect, type Socket } from 'node:net';
-import { Worker } from 'node:worker_threads';
+import type { AddressInfo, Server, Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 
 export const SLOW_RESPONSE_MS = 60;
 /** Usually long enough for an upload to fill the socket buffers. */
 const BACKPRESSURE_MS = 200;
+/** Gunicorn's is the shortest among common servers. */
+export const IDLE_TIMEOUT_MS = 2_000;
 
 /** A request that reached an instance. */
 export interface Delivery {
@@ -22,19 +23,20 @@ export interface Delivery {
 export const digest = (body: Buffer | string): string => createHash('sha1').update(body).digest('hex');
 
 export class Instance {
+  ip!: string;
   port!: number;
   readonly deliveries: Delivery[] = [];
   /** Open connections that have carried a request, unlike those of health checks. */
   readonly usedConnections = new Set<Socket>();
   reuseCount = 0;
-  readonly #closingConnections = new WeakSet<Socket>();
+  readonly #idleDeadlines = new WeakMap<Socket, number>();
   readonly #webSockets = new WebSocketServer({ noServer: true });
   // Without timeouts, only the proxy closes idle connections.
   readonly #server = createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, (request, response) =>
     this.#handle(request, response),
   );
 
-  static async start(): Promise<Instance> {
+  static async start(listener: Server): Promise<Instance> {
     const instance = new Instance();
     const server = instance.#server.on('upgrade', (request, socket, head) => {
       if (request.headers.upgrade !== 'websocket')
@@ -43,8 +45,8 @@ export class Instance {
         peer.on('message', (message: Buffer) => peer.send(message.toString())).on('error', () => {});
       });
     });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    instance.port = (server.address() as AddressInfo).port;
+    await once(server.listen(listener), 'listening');
+    ({ address: instance.ip, port: instance.port } = server.address() as AddressInfo);
     return instance;
   }
 
@@ -62,7 +64,8 @@ export class Instance {
     const { socket } = request;
     if (this.usedConnections.has(socket)) this.reuseCount++;
     else this.usedConnections.add(socket.once('close', () => this.usedConnections.delete(socket)));
-    if (this.#closingConnections.has(socket)) return void socket.destroy();
+    if (performance.now() >= (this.#idleDeadlines.get(socket) ?? Number.POSITIVE_INFINITY))
+      return void socket.destroy();
 
     const delivery = { request, response, receivedBytes: 0 };
     this.deliveries.push(delivery);
@@ -90,53 +93,12 @@ export class Instance {
         afterBody(answer);
       },
       // The worst case of an idle timeout: the connection closes just as the next request arrives.
-      'close-idle': () => {
-        this.#closingConnections.add(socket);
-        afterBody(answer);
-      },
+      'close-idle': () =>
+        afterBody(() => {
+          this.#idleDeadlines.set(socket, performance.now() + IDLE_TIMEOUT_MS);
+          answer();
+        }),
     };
     (behaviors[/([^/?]*)(\?|$)/.exec(request.url!)![1]!] ?? (() => afterBody(answer)))();
-  }
-}
-
-const LOSABLE_LISTENER = `
-const { parentPort, workerData } = require('node:worker_threads');
-const server = require('node:net').createServer((socket) => socket.destroy());
-server.listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => parentPort.postMessage(server.address().port));
-parentPort.on('message', () => {
-  parentPort.postMessage('blocked');
-  Atomics.wait(workerData, 0, 0);
-});`;
-/** Linux queues one connection more than the backlog. */
-const QUEUED_CONNECTIONS_MAX = 2;
-
-/** Passes connection checks until it is lost. Its backlog then stays full, so that connection attempts time out. */
-export class LosableHost {
-  port!: number;
-  readonly #worker = new Worker(LOSABLE_LISTENER, {
-    eval: true,
-    execArgv: [],
-    workerData: new Int32Array(new SharedArrayBuffer(4)),
-  });
-  readonly #fillers: Socket[] = [];
-
-  static async start(): Promise<LosableHost> {
-    const host = new LosableHost();
-    [host.port] = await once(host.#worker, 'message');
-    return host;
-  }
-
-  async lose(): Promise<void> {
-    this.#worker.postMessage('block');
-    await once(this.#worker, 'message');
-    // A health check may take a place in the queue first, so these may never connect.
-    for (let count = 0; count < QUEUED_CONNECTIONS_MAX; count++)
-      this.#fillers.push(connect(this.port, '127.0.0.1').on('error', () => {}));
-    await new Promise(setImmediate);
-  }
-
-  async close(): Promise<void> {
-    for (const socket of this.#fillers) socket.destroy();
-    await this.#worker.terminate();
   }
 }

@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { listProcesses, type ProcessInfo } from '../../../lib/process/process-table.ts';
-import { type Delivery, Instance, LosableHost } from './application.ts';
+import { type Delivery, Instance } from './application.ts';
 import { Balancer } from './balancer.ts';
 import type { Build } from './builds.ts';
+import { FarHost } from './far-host.ts';
 import { Visitor } from './visitor.ts';
 
 export const DOMAIN = 'contract.localhost';
@@ -27,16 +28,23 @@ export interface Needs {
   readonly instances?: number;
   /** Defaults to the row's host. */
   readonly routes?: (host: string) => string[];
-  /** Adds a {@link LosableHost} to the instances. */
+  /** Adds an instance at its own address, which {@link Site.loseHost} cuts off. */
   readonly hasLosableHost?: boolean;
   /** Shortens the response timeout to one second. */
   readonly hasShortTimeout?: boolean;
+  /** The host's include file. */
+  readonly include?: Readonly<Record<ProxyName, string>>;
 }
 
-/** A row's own host and instances. */
+/** A row's own host, and its instances, which run on a {@link FarHost}. */
 export class Site extends Visitor {
   readonly instances: Instance[] = [];
-  losableHost: LosableHost | undefined;
+  losableInstance: Instance | undefined;
+  loseHost!: () => void;
+
+  get allInstances(): Instance[] {
+    return [...this.instances, ...(this.losableInstance ? [this.losableInstance] : [])];
+  }
 
   get service(): string {
     return this.host.split('.')[0]!;
@@ -58,6 +66,7 @@ export class Rig {
   readonly #sites = new Map<Needs, Site>();
   readonly #usedSites: Site[] = [];
   #profile: Profile | undefined;
+  #farHost: FarHost | undefined;
 
   constructor(build: Build, rows: readonly Needs[]) {
     this.build = build;
@@ -98,16 +107,20 @@ export class Rig {
   }
 
   async close(): Promise<void> {
-    await this.#closeSites();
+    this.#closeSites();
     await this.balancer.close();
+    await this.#farHost?.close();
     await rm(this.tempDir, { recursive: true, force: true });
   }
 
   async #start(profile: Profile): Promise<void> {
     const { balancer } = this;
     // Open requests would delay the renderer's graceful stop.
-    await this.#closeSites();
+    this.#closeSites();
     await balancer.clear();
+    this.#farHost ??= await FarHost.start();
+    const farHost = this.#farHost;
+    const startInstance = async (address: string) => Instance.start(await farHost.listen(address));
     await rm(join(balancer.directory, 'state'), { recursive: true, force: true });
     const confDir = join(balancer.directory, 'conf');
     const includeDir = join(confDir, 'templates', 'routes.d');
@@ -118,17 +131,22 @@ export class Rig {
       if ((row.profile ?? 'default') !== profile) continue;
       const site = new Site(balancer, `row${index}.${DOMAIN}`);
       this.#sites.set(row, site);
-      while (site.instances.length < (row.instances ?? 1)) site.instances.push(await Instance.start());
-      if (row.hasLosableHost) site.losableHost = await LosableHost.start();
+      while (site.instances.length < (row.instances ?? 1)) site.instances.push(await startInstance(farHost.address));
+      if (row.hasLosableHost) {
+        const address = farHost.addAddress();
+        site.losableInstance = await startInstance(address);
+        site.loseHost = () => farHost.lose(address);
+      }
       const routes = row.routes?.(site.host) ?? [site.host];
-      for (const [id, { port }] of [...site.instances, ...(site.losableHost ? [site.losableHost] : [])].entries()) {
+      for (const [id, { ip, port }] of site.allInstances.entries()) {
         // Split, because the number of routes per instance is limited.
         for (let at = 0; at < routes.length; at += 16) {
-          const record = JSON.stringify({ ip: '127.0.0.1', port, routes: routes.slice(at, at + 16) });
+          const record = JSON.stringify({ ip, port, routes: routes.slice(at, at + 16) });
           records.push([`${site.service}${at === 0 ? '' : `-${at}`}/instance${id}`, record]);
         }
       }
-      if (row.hasShortTimeout) await writeFile(join(includeDir, `${site.host}.conf`), SHORT_TIMEOUTS[balancer.proxy]!);
+      const include = (row.hasShortTimeout ? SHORT_TIMEOUTS : row.include)?.[balancer.proxy];
+      if (include !== undefined) await writeFile(join(includeDir, `${site.host}.conf`), include);
     }
     await balancer.putAll(records);
 
@@ -150,11 +168,9 @@ export class Rig {
     this.#profile = profile;
   }
 
-  async #closeSites(): Promise<void> {
-    for (const site of [...this.#sites.values(), ...this.#usedSites.splice(0)]) {
-      for (const instance of site.instances) instance.crash();
-      await site.losableHost?.close();
-    }
+  #closeSites(): void {
+    for (const site of [...this.#sites.values(), ...this.#usedSites.splice(0)])
+      for (const instance of site.allInstances) instance.crash();
     this.#sites.clear();
   }
 }

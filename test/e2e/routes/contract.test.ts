@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readdir, rm } from 'node:fs/promises';
-import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -11,9 +10,10 @@ import { sleep, withTimeout } from '../../../lib/async/wait.ts';
 import { sendSignal } from '../../../lib/process/process-group.ts';
 import { isRunning } from '../../../lib/process/process-table.ts';
 import { hasOpenssl, TestCa } from '../../server/transport/tls/certificate-authority.ts';
+import { requireNamespaces } from '../../support/namespaces.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { SOAK_ONLY } from '../../support/tier.ts';
-import { type Delivery, digest, SLOW_RESPONSE_MS } from './application.ts';
+import { type Delivery, digest, IDLE_TIMEOUT_MS, SLOW_RESPONSE_MS } from './application.ts';
 import { eventually } from './balancer.ts';
 import { type Build, DEBIAN_BUILDS, isBefore, selectBuilds } from './builds.ts';
 import { DOMAIN, type Needs, Rig, type Site } from './contract-rig.ts';
@@ -28,11 +28,15 @@ interface Row extends Needs {
   readonly name: string;
   /** Defaults to all. */
   readonly proxies?: readonly ProxyName[];
+  /** The row waits for this protocol, and is omitted for a build that does not offer it. */
+  readonly protocol?: Protocol;
   readonly isSoakOnly?: boolean;
   /** Where a build cannot keep the row, `run` asserts the limited behavior instead, so that an improvement is noticed. */
   readonly limits?: readonly Limit[];
   readonly run: (site: Site, rig: Rig, isLimited: boolean) => Promise<void>;
 }
+
+type ClientProtocol = Exclude<Protocol, 'HTTPS'>;
 
 const CONNECT_TIMEOUT_MS = 1_000;
 const STALL_MS = 3_000;
@@ -46,7 +50,7 @@ const CALLS: Readonly<Record<string, Call>> = {
   DELETE: { method: 'DELETE' },
   ...Object.fromEntries(
     ['POST', 'PUT'].flatMap((method) => [
-      [`${method} without a body`, { method }],
+      [`${method} without a body`, { method, headers: { 'content-length': 0 } }],
       [`${method} with a small body`, { method, body: SMALL }],
       [`${method} with a chunked body`, { method, body: SMALL, isChunked: true }],
       [`${method} with 2 MB`, { method, body: LARGE }],
@@ -55,6 +59,7 @@ const CALLS: Readonly<Record<string, Call>> = {
 };
 
 const isNginx = ({ proxy }: Build): boolean => proxy === 'nginx';
+const offersHttp2 = (build: Build): boolean => !isBefore(build, 'haproxy', '3.0');
 const range = (count: number): number[] => [...Array(count).keys()];
 const inParallel = <T>(count: number, action: (index: number) => Promise<T>) => Promise.all(range(count).map(action));
 const succeed = ({ method, body }: Call): Outcome => ({
@@ -62,21 +67,14 @@ const succeed = ({ method, body }: Call): Outcome => ({
   text: method === 'HEAD' ? '' : digest(body ?? ''),
 });
 
-/** Keeps its requests on one connection, and therefore on one of the proxy's workers. */
-function createAgent(): Agent {
-  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
-  onTestFinished(() => agent.destroy());
-  return agent;
-}
-
-/** Gives a proxy that pools connections one to every instance. */
-async function warmUp(site: Site): Promise<Agent> {
-  const agent = createAgent();
+/** Gives a proxy that pools connections one to every instance. Returns the client's connection. */
+async function warmUp(site: Site, protocol: ClientProtocol): Promise<Call> {
+  const connection = site.connect(protocol);
   const counts = site.instances.map(({ deliveries }) => deliveries.length);
   const isWarm = () => site.instances.every(({ deliveries }, index) => deliveries.length > counts[index]!);
-  for (let count = 0; count < 100 && !isWarm(); count++) expect(await site.send('/', { agent })).toEqual(OK);
+  for (let count = 0; count < 100 && !isWarm(); count++) expect(await site.send('/', connection)).toEqual(OK);
   expect(isWarm(), 'every instance receives requests').toBe(true);
-  return agent;
+  return connection;
 }
 
 async function awaitDelivery(site: Site, url: string): Promise<Delivery> {
@@ -87,21 +85,20 @@ async function awaitDelivery(site: Site, url: string): Promise<Delivery> {
 /** Caddy issues its certificates in the background. */
 async function awaitProtocol(site: Site, protocol: Protocol): Promise<void> {
   if (protocol === 'HTTP/1.1') return;
-  await eventually(() => site.send('/', { protocol: 'HTTPS' })).toEqual(OK);
-  if (protocol === 'HTTP/2') expect((await site.shakeHands()).alpnProtocol).toBe('h2');
+  await eventually(async () => (await site.shakeHands()).encrypted).toBe(true);
 }
 
 async function addRoute({ service, instances }: Site, { balancer }: Rig): Promise<void> {
   const host = `new-${service}.${DOMAIN}`;
-  await balancer.register(`new-${service}/1`, [host], { port: instances[0]!.port });
+  await balancer.register(`new-${service}/1`, [host], { ip: instances[0]!.ip, port: instances[0]!.port });
   await balancer.applied();
   await eventually(() => new Visitor(balancer, host).send('/')).toEqual(OK);
 }
 
-async function checkHangingRequests(site: Site): Promise<void> {
+async function checkHangingRequests(site: Site, protocol: ClientProtocol): Promise<void> {
   const calls = Object.entries(CALLS);
   const results = calls.map(async ([name, call], index) => {
-    const status = await site.readStatus(`/hang?${index}`, call);
+    const status = await site.readStatus(`/hang?${index}`, { ...call, protocol });
     expect(status, name).toBe(504);
     await awaitDelivery(site, `/hang?${index}`);
     return [name, site.listDeliveries(`/hang?${index}`).length];
@@ -123,27 +120,18 @@ function retriesBody(build: Build, { method, body, isChunked }: Call): boolean {
   return (!isChunked && body !== LARGE) || !isBefore(build, 'caddy', '2.11.2');
 }
 
-const RETRIES: Row[] = [
-  {
-    name: 'reuses no upstream connection',
-    instances: 2,
-    async run(site) {
-      const agent = await warmUp(site);
-      for (const call of Object.values(CALLS)) expect(await site.send('/', { ...call, agent })).toEqual(succeed(call));
-      expect(site.instances.map(({ reuseCount }) => reuseCount)).toEqual([0, 0]);
-    },
-  },
+const listRetryRows = (protocol: ClientProtocol): Row[] => [
   {
     name: 'loses one instance to a crashing GET',
     instances: 2,
     limits: [SILENT_CLOSE],
     async run(site, _, isLimited) {
-      const status = await site.readStatus('/crash', { agent: await warmUp(site) });
+      const status = await site.readStatus('/crash', await warmUp(site, protocol));
       expect({ status, alive: site.instances.filter(({ isAlive }) => isAlive).length }).toEqual({
         status: predictDrop(isLimited),
         alive: 1,
       });
-      expect(await site.send('/')).toEqual(OK);
+      expect(await site.send('/', { protocol })).toEqual(OK);
     },
   },
   ...Object.entries(CALLS).map(
@@ -153,9 +141,9 @@ const RETRIES: Row[] = [
       limits: [SILENT_CLOSE],
       async run(site, { build }, isLimited) {
         for (const url of ['/drop?new', '/reset?new', '/drop?reused', '/reset?reused']) {
-          const agent = await warmUp(site);
+          const connection = await warmUp(site, protocol);
           const isReused = url.endsWith('reused');
-          const status = await site.readStatus(url, { ...call, ...(isReused && { agent }) });
+          const status = await site.readStatus(url, { ...call, ...(isReused ? connection : { protocol }) });
           expect([url, status, site.listDeliveries(url).length]).toEqual([
             url,
             predictDrop((isLimited && isReused) || (url.startsWith('/reset') && hidesResets(build))),
@@ -170,9 +158,14 @@ const RETRIES: Row[] = [
     proxies: ['nginx', 'haproxy'],
     instances: 2,
     hasShortTimeout: true,
-    run: checkHangingRequests,
+    run: (site) => checkHangingRequests(site, protocol),
   },
-  { name: 'delivers a hanging request once', isSoakOnly: true, instances: 2, run: checkHangingRequests },
+  {
+    name: 'delivers a hanging request once',
+    isSoakOnly: true,
+    instances: 2,
+    run: (site) => checkHangingRequests(site, protocol),
+  },
   // Each row has its own instances, because a proxy avoids the dead ones after a few failures.
   ...Object.entries(CALLS).flatMap(([name, call]) =>
     [1, 2].map(
@@ -181,13 +174,13 @@ const RETRIES: Row[] = [
         instances: dead + 1,
         limits: [{ text: 'answers 502', appliesTo: (build) => !retriesBody(build, call) }],
         async run(site, _, isLimited) {
-          const agent = createAgent();
+          const connection = site.connect(protocol);
           for (const instance of site.instances.slice(0, dead)) instance.crash();
           const outcomes: Outcome[] = [];
           const listFailures = () => outcomes.filter(({ status }) => status !== 200);
           // Caddy chooses at random, so a limit may take more requests to show.
           while (outcomes.length < (isLimited && listFailures().length === 0 ? 40 : 4))
-            outcomes.push(await site.send('/', { ...call, agent }));
+            outcomes.push(await site.send('/', { ...call, ...connection }));
           const failures = listFailures();
           expect(new Set(failures.map(({ status }) => status))).toEqual(new Set(isLimited ? [502] : []));
           const successes = outcomes.filter(({ status }) => status === 200);
@@ -199,36 +192,89 @@ const RETRIES: Row[] = [
     ),
   ),
   {
-    name: 'fails no request when instances close idle connections',
-    instances: 2,
-    async run(site) {
-      const agent = createAgent();
-      for (const [name, call] of Object.entries(CALLS))
-        for (const _ of range(2))
-          expect(await site.send('/close-idle', { ...call, agent }), name).toEqual(succeed(call));
-    },
-  },
-];
-
-const ISOLATION: Row[] = [
-  {
     name: 'serves other URLs while one drops its connections',
     instances: 2,
     async run(site, { build }) {
       const statuses = new Set<string>();
       await inParallel(8, async () => {
         for (const _ of range(8))
-          for (const url of ['/drop', '/reset', '/drop', '/']) statuses.add(`${url} ${await site.readStatus(url)}`);
+          for (const url of ['/drop', '/reset', '/drop', '/'])
+            statuses.add(`${url} ${await site.readStatus(url, { protocol })}`);
       });
       expect([...statuses].sort()).toEqual(['/ 200', '/drop 502', `/reset ${predictDrop(hidesResets(build))}`]);
       expect(site.listDeliveries('/reset')).toHaveLength(8 * 8);
     },
   },
+];
+
+const RETRIES = (['HTTP/1.1', 'HTTP/2'] as const).flatMap((protocol) =>
+  listRetryRows(protocol).map((row): Row => ({ ...row, name: `${row.name} over ${protocol}`, protocol })),
+);
+
+const REUSE: Row[] = [
+  {
+    name: 'reuses its connections to instances',
+    instances: 2,
+    limits: [{ text: 'reuses none, because it would repeat requests', appliesTo: (build) => !isNginx(build) }],
+    async run(site, _, isLimited) {
+      const connection = await warmUp(site, 'HTTP/1.1');
+      for (const call of Object.values(CALLS))
+        expect(await site.send('/', { ...call, ...connection })).toEqual(succeed(call));
+      expect(site.instances.map(({ reuseCount }) => reuseCount > 0)).toEqual([!isLimited, !isLimited]);
+    },
+  },
+  {
+    name: 'reuses no connection that a client may have authenticated',
+    async run(site) {
+      const connection = site.connect();
+      for (const scheme of ['NTLM', 'Negotiate', 'Basic'])
+        expect(await site.send('/', { ...connection, headers: { authorization: `${scheme} abc` } })).toEqual(OK);
+      expect(site.instances[0]!.reuseCount).toBe(0);
+    },
+  },
+  {
+    name: 'fails no request when instances close idle connections',
+    async run(site) {
+      const connection = site.connect();
+      expect(await site.send('/close-idle', connection)).toEqual(OK);
+      await sleep(IDLE_TIMEOUT_MS);
+      expect(await site.send('/', connection)).toEqual(OK);
+    },
+  },
+];
+
+const HEADERS: Row[] = PROTOCOLS.map((protocol) => ({
+  name: `forwards underscores in header names, except in aliases of the headers that it sets, over ${protocol}`,
+  protocol,
+  include: {
+    nginx: 'proxy_set_header X-Remote-User alice;\n',
+    haproxy: 'http-request set-header X-Remote-User alice\n',
+    caddy: 'request_header X-Remote-User alice\n',
+  },
+  limits: [
+    {
+      text: 'drops them all',
+      appliesTo: (build) => build.proxy === 'caddy' && !isBefore(build, 'caddy', '2.11.4'),
+    },
+  ],
+  async run(site, _, isLimited) {
+    const aliases = ['X_Remote_User', 'x-remote_user', 'X_REAL-IP', 'X_Forwarded_For', 'X-Forwarded_Ssl', 'CDN_Loop'];
+    const forged = Object.fromEntries(aliases.map((name) => [name, 'forged']));
+    const headers = { 'x-amz-meta-user_id': '7', ...forged };
+    expect(await site.send('/?aliases', { protocol, headers })).toEqual(OK);
+    const { request } = site.listDeliveries('/?aliases')[0]!;
+    expect(request.rawHeaders).not.toContain('forged');
+    expect(request.headers['x-remote-user']).toBe('alice');
+    expect(request.headers['x-amz-meta-user_id']).toBe(isLimited ? undefined : '7');
+  },
+}));
+
+const ISOLATION: Row[] = [
   {
     name: 'fails no request when a host is lost',
     hasLosableHost: true,
     async run(site, { balancer }) {
-      await site.losableHost!.lose();
+      site.loseHost();
       const calls = range(12).map((index) => (index % 2 === 0 ? {} : { method: 'POST', body: SMALL }));
       const failures: Outcome[] = [];
       // A request that finishes within the connection timeout has not tried the lost host. A slow machine only needs more rounds.
@@ -253,12 +299,12 @@ const ISOLATION: Row[] = [
     profile: 'spare',
     hasLosableHost: true,
     async run(site, { balancer }) {
-      await site.losableHost!.lose();
+      site.loseHost();
       const statuses: Promise<Outcome['status']>[] = [];
       const timer = setInterval(() => statuses.push(site.readStatus('/')), 25);
       onTestFinished(() => clearInterval(timer));
       await eventually(async () => statuses.length).toBeGreaterThan(8);
-      const replacement = { ip: '127.0.0.1', port: site.instances[0]!.port, routes: [site.host] };
+      const replacement = { ip: site.instances[0]!.ip, port: site.instances[0]!.port, routes: [site.host] };
       await balancer.putAll([[`${site.service}/instance1`, JSON.stringify(replacement)]]);
       await balancer.applied();
       clearInterval(timer);
@@ -278,8 +324,8 @@ const STREAMING: Row[] = [
   ...PROTOCOLS.flatMap((protocol): Row[] => [
     {
       name: `passes on event streams and chunked lines as they arrive over ${protocol}`,
+      protocol,
       async run(site) {
-        await awaitProtocol(site, protocol);
         for (const { name, url, parts } of STREAMS) {
           const { read, outcome } = site.begin(url, { protocol, headers: { 'accept-encoding': 'gzip' } });
           await eventually(() => [name, read()]).toEqual([name, parts[0]]);
@@ -293,8 +339,8 @@ const STREAMING: Row[] = [
     },
     {
       name: `answers a long poll over ${protocol}`,
+      protocol,
       async run(site) {
-        await awaitProtocol(site, protocol);
         const outcome = site.send('/hang', { protocol });
         const { response } = await awaitDelivery(site, '/hang');
         expect(await site.send('/', { protocol })).toEqual(OK);
@@ -304,8 +350,8 @@ const STREAMING: Row[] = [
     },
     {
       name: `passes on a slow upload as it arrives over ${protocol}`,
+      protocol,
       async run(site, { build }) {
-        await awaitProtocol(site, protocol);
         // Older versions of Caddy buffer a body of less than 1 MB, so that they can retry its request.
         const body = isBefore(build, 'caddy', '2.11.2') ? LARGE : LARGE.subarray(0, 32_768);
         for (const [index, headers] of [{}, { 'content-length': body.length }].entries()) {
@@ -319,8 +365,8 @@ const STREAMING: Row[] = [
     },
     {
       name: `forwards no Upgrade: h2c, X-Forwarded-Ssl or X-Forwarded-Scheme over ${protocol}`,
+      protocol,
       async run(site) {
-        await awaitProtocol(site, protocol);
         const forwarded = { 'x-forwarded-ssl': 'spoofed', 'x-forwarded-scheme': 'spoofed' };
         expect(await site.send('/?forwarded', { protocol, headers: forwarded })).toEqual(OK);
         expect(site.listDeliveries('/?forwarded')[0]!.request.rawHeaders).not.toContain('spoofed');
@@ -338,8 +384,8 @@ const STREAMING: Row[] = [
   ...(['HTTP/1.1', 'HTTPS'] as const).map(
     (protocol): Row => ({
       name: `carries a WebSocket over ${protocol}`,
+      protocol,
       async run(site) {
-        await awaitProtocol(site, protocol);
         const socket = await site.openWebSocket(protocol);
         for (const message of ['first', 'second']) expect(await echo(socket, message)).toBe(message);
       },
@@ -347,10 +393,10 @@ const STREAMING: Row[] = [
   ),
   {
     name: 'answers on an HTTP/2 connection while an upload on it is stalled',
+    protocol: 'HTTP/2',
     isSoakOnly: true,
     limits: [{ text: 'the connection stalls too', appliesTo: ({ proxy }) => proxy === 'haproxy' }],
     async run(site, _, isLimited) {
-      await awaitProtocol(site, 'HTTP/2');
       const session = site.connectHttp2();
       const open = (headers: object) => session.request({ ':authority': site.host, ...headers }).on('error', () => {});
       const upload = open({ ':method': 'POST', ':path': '/stall' });
@@ -363,11 +409,45 @@ const STREAMING: Row[] = [
     },
   },
   {
-    name: 'offers HTTP/2 with an upload window of at least 256 KiB',
+    name: 'offers HTTP/2 over HTTPS',
+    protocol: 'HTTPS',
+    routes: (host) => [host, `rpc-${host}:grpc`],
+    limits: [{ text: 'only on hosts with a grpc route', appliesTo: (build) => !offersHttp2(build) }],
+    async run(site, { balancer }, isLimited) {
+      const rpc = new Visitor(balancer, `rpc-${site.host}`);
+      expect((await site.shakeHands()).alpnProtocol).toBe(isLimited ? 'http/1.1' : 'h2');
+      await eventually(async () => (await rpc.shakeHands()).alpnProtocol).toBe('h2');
+    },
+  },
+  {
+    name: 'offers HTTP/3 only if a reload reaches its connections',
+    proxies: ['caddy'],
+    protocol: 'HTTPS',
+    async run(site, { build }) {
+      const [headers] = await once(site.connectHttp2().request({ ':authority': site.host }).resume(), 'response');
+      expect('alt-svc' in headers).toBe(!isBefore(build, 'caddy', '2.11'));
+    },
+  },
+  {
+    name: 'answers 404 for a host without a route over HTTPS',
+    protocol: 'HTTPS',
     async run(site) {
-      await awaitProtocol(site, 'HTTP/2');
+      const call = { protocol: 'HTTPS', method: 'POST', headers: { host: `gone.${DOMAIN}` } } as const;
+      expect(await site.readStatus('/', call)).toBe(404);
+    },
+  },
+  {
+    name: 'offers HTTP/2 with an upload window of at least 256 KiB',
+    protocol: 'HTTP/2',
+    limits: [
+      {
+        text: "keeps its default, because a larger one corrupts Git's uploads",
+        appliesTo: ({ proxy }) => proxy === 'haproxy',
+      },
+    ],
+    async run(site, _, isLimited) {
       const [settings] = await once(site.connectHttp2(), 'remoteSettings');
-      expect(settings.initialWindowSize).toBeGreaterThanOrEqual(256 * 1_024);
+      expect(settings.initialWindowSize >= 256 * 1_024).toBe(!isLimited);
       const call = { method: 'POST', body: LARGE, protocol: 'HTTP/2' } as const;
       expect(await site.send('/', call)).toEqual(succeed(call));
     },
@@ -412,18 +492,16 @@ const STREAMING: Row[] = [
 
 const RESOURCES: Row[] = [
   {
-    name: 'serves 32 clients on 128 routes, and keeps no idle upstream connection',
+    name: 'serves 32 clients on 128 routes, and closes its idle upstream connections',
     routes: (host) => range(128).map((index) => `${host}/r${index}`),
     async run(site) {
-      const agents = range(32).map(createAgent);
+      const connections = range(32).map(() => site.connect());
       const failures: string[] = [];
       for (const index of range(128)) {
-        const statuses = await Promise.all(agents.map((agent) => site.readStatus(`/r${index}`, { agent })));
+        const statuses = await Promise.all(connections.map((each) => site.readStatus(`/r${index}`, each)));
         failures.push(...statuses.filter((status) => status !== 200).map((status) => `/r${index}: ${status}`));
       }
       expect(failures).toEqual([]);
-      // The wait below would also pass once a pool's idle timeout has expired.
-      expect(site.instances[0]!.reuseCount).toBe(0);
       await eventually(() => site.instances[0]!.usedConnections.size).toBe(0);
     },
   },
@@ -440,6 +518,19 @@ const RESOURCES: Row[] = [
       else expect(await echo(socket, 'after')).toBe('after');
       response.end('data: after\n\n');
       expect(await outcome).toEqual({ status: 200, text: 'data: first\n\ndata: after\n\n' });
+    },
+  },
+  {
+    name: 'closes the idle connections that would keep the routes from before a reload',
+    profile: 'spare',
+    async run(site, rig) {
+      const socket = connect(rig.balancer.httpPort, '127.0.0.1').on('error', () => {});
+      onTestFinished(() => void socket.destroy());
+      socket.write(`GET / HTTP/1.1\r\nHost: ${site.host}\r\n\r\n`);
+      await once(socket, 'data');
+      await addRoute(site, rig);
+      // Far below the proxies' own timeouts for an idle client.
+      await expect.poll(() => socket.closed, { timeout: 30_000 }).toBe(true);
     },
   },
   {
@@ -497,13 +588,13 @@ const LOGGING: Row[] = [
     name: 'logs the host, route, instance, status and duration of each request, and no probe',
     routes: (host) => [`${host}/api`],
     async run(site, rig) {
-      const agent = createAgent();
-      const probe = { method: 'OPTIONS', headers: { 'x-roster-probe': '1' }, agent };
+      const connection = site.connect();
+      const probe = { method: 'OPTIONS', headers: { 'x-roster-probe': '1' }, ...connection };
       expect(await site.readStatus('/', probe)).toBe(200);
       const startMs = performance.now();
-      expect(await site.readStatus('/api/slow', { agent })).toBe(418);
+      expect(await site.readStatus('/api/slow', connection)).toBe(418);
       // One connection's lines are written in order, so this one comes last.
-      await site.send('/api', { method: 'DELETE', agent });
+      await site.send('/api', { method: 'DELETE', ...connection });
       await eventually(() => listAccessLines(rig, 'DELETE', site.host)).toHaveLength(1);
       const elapsedMs = performance.now() - startMs;
 
@@ -518,7 +609,7 @@ const LOGGING: Row[] = [
       const fields = {
         host: line.replace(route, '').includes(site.host),
         route: line.includes(route),
-        instance: line.includes(`127.0.0.1:${site.instances[0]!.port}`) || line.includes('instance0'),
+        instance: line.includes(`${site.instances[0]!.ip}:${site.instances[0]!.port}`) || line.includes('instance0'),
         status: numbers.includes(418),
         duration: numbers.some((value) =>
           Number.isInteger(value) ? rig.balancer.proxy === 'haproxy' && isDuration(value) : isDuration(value * 1_000),
@@ -659,7 +750,17 @@ const LIFECYCLE: Row[] = [
   },
 ];
 
-const ROWS = [...RETRIES, ...ISOLATION, ...STREAMING, ...RESOURCES, ...LOGGING, ...HTTPS, ...LIFECYCLE];
+const ROWS = [
+  ...RETRIES,
+  ...REUSE,
+  ...HEADERS,
+  ...ISOLATION,
+  ...STREAMING,
+  ...RESOURCES,
+  ...LOGGING,
+  ...HTTPS,
+  ...LIFECYCLE,
+];
 
 const certificates = new Map<string, string>();
 beforeAll(() => {
@@ -677,6 +778,7 @@ describe.each(selectBuilds([...DEBIAN_BUILDS, 'nginx-resolve', 'caddy-newest']))
   const rows = (['default', 'spare', 'customized'] as const)
     .flatMap((profile) => ROWS.filter((row) => (row.profile ?? 'default') === profile))
     .filter(({ proxies }) => proxies?.includes(build.proxy) ?? true)
+    .filter(({ protocol }) => protocol !== 'HTTP/2' || offersHttp2(build))
     .map((row) => {
       const limit = row.limits?.find(({ appliesTo }) => appliesTo(build));
       if (limit === undefined) return { ...row, isLimited: false };
@@ -688,7 +790,10 @@ describe.each(selectBuilds([...DEBIAN_BUILDS, 'nginx-resolve', 'caddy-newest']))
 
   for (const row of rows)
     it(row.name, row.isSoakOnly ? SOAK_ONLY : {}, async (context) => {
-      requirePeers(context, peer, 'openssl');
-      await row.run(await rig.prepare(row), rig, row.isLimited);
+      requirePeers(context, peer, 'openssl', 'ip');
+      requireNamespaces(context, 'net');
+      const site = await rig.prepare(row);
+      await awaitProtocol(site, row.protocol ?? 'HTTP/1.1');
+      await row.run(site, rig, row.isLimited);
     });
 });

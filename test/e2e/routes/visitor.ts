@@ -1,6 +1,6 @@
 /** A client of one routed host, with the same interface for HTTP/1.1, HTTPS and HTTP/2. */
 import { once } from 'node:events';
-import { type Agent, request as httpRequest, type OutgoingHttpHeaders } from 'node:http';
+import { Agent, request as httpRequest, type OutgoingHttpHeaders } from 'node:http';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
 import type { Readable, Writable } from 'node:stream';
@@ -19,7 +19,8 @@ export interface Call {
   /** Sends the body without a length. */
   readonly isChunked?: boolean;
   readonly protocol?: Protocol;
-  readonly agent?: Agent;
+  /** Keeps requests on one connection. See {@link Visitor.connect}. */
+  readonly agent?: Agent | ClientHttp2Session;
 }
 
 export interface Outcome {
@@ -50,7 +51,11 @@ export class Visitor {
   }
 
   /** Sends the headers. The caller writes and ends the body. */
-  open(path: string, { method = 'GET', headers, protocol = 'HTTP/1.1', agent }: Call = {}): Exchange {
+  open(
+    path: string,
+    { method = 'GET', headers, protocol = 'HTTP/1.1', agent }: Call = {},
+    hasNoBody = false,
+  ): Exchange {
     let text = '';
     let upload!: Writable;
     const outcome = new Promise<Outcome>((resolve) => {
@@ -63,13 +68,14 @@ export class Visitor {
       };
       if (protocol === 'HTTP/2') {
         const all = { ':method': method, ':path': path, ':authority': this.host, ...headers };
-        const stream = this.connectHttp2().request(all);
+        const session = agent === undefined || agent instanceof Agent ? this.connectHttp2() : agent;
+        const stream = session.request(all, { endStream: hasNoBody });
         upload = stream.on('response', (response) => receive(response[':status']!, stream)).on('error', fail);
         return;
       }
       // With `Connection: close`, which is the default without an agent, proxies take different code paths than for browsers.
       const all = { host: this.host, connection: 'keep-alive', ...headers };
-      const options = { method, path, headers: all, agent: agent ?? false };
+      const options = { method, path, headers: all, agent: agent instanceof Agent && agent };
       const call =
         protocol === 'HTTPS'
           ? httpsRequest({ ...this.#tls, ...options })
@@ -83,8 +89,9 @@ export class Visitor {
   /** Sends a whole request, without waiting for the response. */
   begin(path: string, call: Call = {}): Exchange {
     const { body, isChunked, headers } = call;
-    const framing = body && (isChunked ? { 'transfer-encoding': 'chunked' } : { 'content-length': body.length });
-    const exchange = this.open(path, { ...call, headers: { ...framing, ...headers } });
+    const chunked = call.protocol === 'HTTP/2' ? {} : { 'transfer-encoding': 'chunked' };
+    const framing = body && (isChunked ? chunked : { 'content-length': body.length });
+    const exchange = this.open(path, { ...call, headers: { ...framing, ...headers } }, body === undefined);
     exchange.upload.end(body);
     return exchange;
   }
@@ -95,6 +102,14 @@ export class Visitor {
 
   async readStatus(path: string, call: Call = {}): Promise<Outcome['status']> {
     return (await this.send(path, call)).status;
+  }
+
+  /** Returns the settings that keep calls on one connection, and therefore on one of the proxy's workers. */
+  connect(protocol: 'HTTP/1.1' | 'HTTP/2' = 'HTTP/1.1'): Call {
+    if (protocol === 'HTTP/2') return { protocol, agent: this.connectHttp2() };
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    onTestFinished(() => agent.destroy());
+    return { protocol, agent };
   }
 
   connectHttp2(): ClientHttp2Session {
