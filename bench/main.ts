@@ -11,6 +11,7 @@ import { benchDns } from './discovery/dns.ts';
 import { benchXds } from './discovery/xds.ts';
 import { benchFleet } from './fleet/command.ts';
 import { benchKubernetes } from './kubernetes/command.ts';
+import { benchLink } from './link/command.ts';
 import { benchOutages } from './outages/command.ts';
 import { benchHaproxy } from './renderer/haproxy.ts';
 import { benchReleases } from './renderer/releases.ts';
@@ -59,6 +60,7 @@ const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = 
   releases: benchReleases,
   routes: benchRoutes,
   counting: benchCounting,
+  link: benchLink,
   start: benchStart,
 };
 

@@ -9,7 +9,7 @@ import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node
 import { Agent, type RequestOptions, request } from 'node:https';
 import type { Readable, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
+import { connect as connectTls, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import { sleep } from '../../lib/async/wait.ts';
 import type { InstanceIdentity } from './journal.ts';
 import { DEADLINE_MS, type Entrance, formatHostName, type SentRequest } from './outcomes.ts';
@@ -37,6 +37,7 @@ export class EntranceClient {
   readonly options: RequestOptions & { servername: string; secureContext: SecureContext };
   readonly #agent = new Agent({ keepAlive: true, timeout: IDLE_MS });
   #session: ClientHttp2Session | undefined;
+  #offersHttp2: boolean | undefined;
 
   constructor(entrance: Entrance) {
     const name = formatHostName(entrance.service);
@@ -72,7 +73,7 @@ export class EntranceClient {
     const method = isUpload ? 'POST' : 'GET';
     const headers = isUpload ? { 'content-length': UPLOAD.length } : {};
     const { outgoing, response } =
-      connection === 'http2'
+      connection === 'http2' && (this.#offersHttp2 ??= await this.#negotiate(signal))
         ? this.#openHttp2({ ':method': method, ':path': path, ...headers }, signal)
         : this.#openHttp1({ method, path, headers, signal, agent: connection === 'new' ? false : this.#agent });
     outgoing.on('error', () => {});
@@ -84,6 +85,19 @@ export class EntranceClient {
     const { instance, digest } = JSON.parse(answer) as { instance: InstanceIdentity; digest?: string };
     if (isUpload && digest !== UPLOAD_DIGEST) throw new Error('the upload was corrupted');
     return instance;
+  }
+
+  /** Like a browser, the client falls back to HTTP/1.1 if the load balancer does not offer HTTP/2. */
+  async #negotiate(signal: AbortSignal): Promise<boolean> {
+    const { servername, secureContext } = this.options;
+    const target = { host: this.entrance.address, port: 443, servername, secureContext };
+    const socket = connectTls({ ...target, ALPNProtocols: ['h2', 'http/1.1'] });
+    try {
+      await once(socket, 'secureConnect', { signal });
+      return socket.alpnProtocol === 'h2';
+    } finally {
+      socket.destroy();
+    }
   }
 
   #openHttp1(options: RequestOptions): Exchange {

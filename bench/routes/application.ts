@@ -7,7 +7,7 @@ import { steadyPort } from '../support/ports.ts';
 import { startProgram } from '../support/programs.ts';
 import { TRIAL_DIRECTORY } from './trial.ts';
 
-const BODY = 'application';
+export const APPLICATION_BODY = 'application';
 /** A proxy that is reloading may queue a request for seconds. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
@@ -35,7 +35,7 @@ http {
   access_log off;
   keepalive_requests 1000000;
   ${tempPaths.join(' ')}
-  server { listen 127.0.0.1:${port} backlog=4096; return 200 ${BODY}; }
+  server { listen 127.0.0.1:${port} backlog=4096; return 200 ${APPLICATION_BODY}; }
 }
 `,
   );
@@ -49,7 +49,7 @@ export function isServed(port: number, host: string): Promise<boolean> {
     const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
     get({ host: '127.0.0.1', port, headers: { host }, agent: false, signal }, (response) => {
       text(response).then(
-        (body) => resolve(response.statusCode === 200 && body === BODY),
+        (body) => resolve(response.statusCode === 200 && body === APPLICATION_BODY),
         () => resolve(false),
       );
     }).on('error', () => resolve(false));

@@ -20,6 +20,10 @@ import { type RoutingTrial, TRIAL_DIRECTORY } from './trial.ts';
 
 export const STATE_DIRECTORY = join(TRIAL_DIRECTORY, 'state');
 
+const LOOPBACK = '127.0.0.1';
+
+type Address = Pick<InstanceDefinition, 'ip' | 'port'>;
+
 export interface BenchmarkedProxy {
   readonly port: number;
   /** The process that applies route changes: the renderer, or Traefik itself. */
@@ -31,23 +35,23 @@ export interface BenchmarkedProxy {
 }
 
 /** Does not wait until the routes are served. The processes end with the sandbox. */
-export function startProxy(trial: RoutingTrial, applicationPort: number): Promise<BenchmarkedProxy> {
+export function startProxy(trial: RoutingTrial, applicationPort: number, ip = LOOPBACK): Promise<BenchmarkedProxy> {
   const options = { quiet: true, stderrFd: trial.logFile === undefined ? undefined : openSync(trial.logFile, 'w') };
-  return (trial.proxy === 'traefik' ? startTraefik : startRenderer)(trial, applicationPort, options);
+  return (trial.proxy === 'traefik' ? startTraefik : startRenderer)(trial, { ip, port: applicationPort }, options);
 }
 
 const listNumbers = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
 
 async function startRenderer(
   { proxy, hosts }: RoutingTrial,
-  applicationPort: number,
+  application: Address,
   options: StartProgramOptions,
 ): Promise<BenchmarkedProxy> {
   const { members } = await startServers('roster', 1);
   const endpoint = `http://127.0.0.1:${members[0]!.port}`;
   const register = (numbers: readonly number[]): Promise<void> =>
     sendInBatches('POST', `${endpoint}${rpcs.txn.http[0]}`, numbers, (batch) => ({
-      success: batch.flatMap((n) => buildPuts(n, applicationPort)),
+      success: batch.flatMap((n) => buildPuts(n, application.port, application.ip)),
     }));
   await register(listNumbers(hosts));
   const port = await steadyPort();
@@ -57,11 +61,11 @@ async function startRenderer(
   return { port, controllerPid: pid, listPids: () => listDescendants(pid), addRoute: (n) => register([n]) };
 }
 
-export function buildPuts(n: number, port: number): object[] {
+export function buildPuts(n: number, port: number, ip = LOOPBACK): object[] {
   const instance: InstanceDefinition = {
     name: formatService(n),
     id: 'a',
-    ip: '127.0.0.1',
+    ip,
     port,
     protocol: 'tcp',
     state: 'up',
@@ -80,7 +84,7 @@ export function buildPuts(n: number, port: number): object[] {
 
 async function startTraefik(
   { hosts }: RoutingTrial,
-  applicationPort: number,
+  application: Address,
   options: StartProgramOptions,
 ): Promise<BenchmarkedProxy> {
   const directory = join(TRIAL_DIRECTORY, 'dynamic');
@@ -90,7 +94,7 @@ async function startTraefik(
     for (const n of numbers) {
       const service = formatService(n);
       routers[service] = { rule: `Host(\`${formatHost(n)}\`)`, service };
-      services[service] = { loadBalancer: { servers: [{ url: `http://127.0.0.1:${applicationPort}` }] } };
+      services[service] = { loadBalancer: { servers: [{ url: `http://${application.ip}:${application.port}` }] } };
     }
     // Written outside the watched directory, so that Traefik sees one complete change. JSON is valid YAML.
     const staged = join(TRIAL_DIRECTORY, 'routes.yml');
