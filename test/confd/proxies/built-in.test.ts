@@ -6,7 +6,6 @@ import { renderSample } from './sample-sites.ts';
 const DEBIAN_VERSIONS = { nginx: '1.22.1', haproxy: '2.6.12', caddy: '2.6.2' };
 const PLAIN = { web: ['shop.example.com'] };
 
-// Update these with `npx vitest run -u test/confd/proxies/built-in.test.ts`, and read the diff.
 it.each(PROXY_NAMES)('renders the example for %s', async (name) => {
   const snippet = readFileSync(
     new URL(`../../../examples/routes/snippets/${name}/password.conf`, import.meta.url),

@@ -523,14 +523,15 @@ const RESOURCES: Row[] = [
   {
     name: 'closes the idle connections that would keep the routes from before a reload',
     profile: 'spare',
-    async run(site, rig) {
+    limits: [{ text: 'keeps them', appliesTo: (build) => isBefore(build, 'haproxy', '2.4') }],
+    async run(site, rig, isLimited) {
       const socket = connect(rig.balancer.httpPort, '127.0.0.1').on('error', () => {});
       onTestFinished(() => void socket.destroy());
       socket.write(`GET / HTTP/1.1\r\nHost: ${site.host}\r\n\r\n`);
       await once(socket, 'data');
       await addRoute(site, rig);
       // Far below the proxies' own timeouts for an idle client.
-      await expect.poll(() => socket.closed, { timeout: 30_000 }).toBe(true);
+      await expect.poll(() => socket.closed, { timeout: 30_000 }).toBe(!isLimited);
     },
   },
   {
