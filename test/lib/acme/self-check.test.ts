@@ -1,7 +1,10 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ANSWER_BYTES_MAX, type CheckOverrides, checkChallenge } from '../../../lib/acme/self-check.ts';
 import { issueCertificate } from '../../../server/transport/tls/issue.ts';
@@ -34,7 +37,7 @@ async function setUp(handler: RequestListener) {
   const dns = await startWildcardDns();
   onTestFinished(() => dns.stop());
   const lookUp = vi.fn<(host: string) => Promise<string[]>>().mockRejectedValue(new Error('not found'));
-  const defaults = { nameServers: [dns.address], lookUp, httpsPort };
+  const defaults = { hostsFile: '/dev/null', nameServers: [dns.address], lookUp, httpsPort };
   const check = (overrides: CheckOverrides = {}, address?: string) =>
     checkChallenge(HOST, 'thumbprint', { signal, port, address }, { ...defaults, ...overrides });
   return { check, dns, lookUp, port, httpsPort };
@@ -116,6 +119,26 @@ test('does not ask the system after a DNS timeout', async () => {
   const nameServers = [`127.0.0.1:${silent.address().port}`];
   expect(await check({ nameServers, resolveTimeoutMs: 20 })).toBe('the DNS query timed out');
   expect(lookUp).not.toHaveBeenCalled();
+});
+
+test('prefers the hosts file, whatever the name servers do', async () => {
+  const { check, dns } = await setUp(answer);
+  const directory = await mkdtemp(join(tmpdir(), 'roster-hosts-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const hostsFile = join(directory, 'hosts');
+  dns.overrides.set(HOST, ['127.0.0.2']);
+  expect(await check({ hostsFile })).toBe('connection refused by 127.0.0.2');
+  const others = `127.0.0.3 www.${HOST} # ${HOST}\n# 127.0.0.3 ${HOST}\nnonsense ${HOST}\n`;
+  await writeFile(hostsFile, others);
+  expect(await check({ hostsFile })).toBe('connection refused by 127.0.0.2');
+
+  await writeFile(hostsFile, `${others} 127.0.0.1\tlb ${HOST.toUpperCase()}\r\n`);
+  expect(await check({ hostsFile })).toBeUndefined();
+  expect(await check({ hostsFile, isForbidden: () => true })).toContain('a link-local or metadata address');
+  const silent = createSocket('udp4');
+  await once(silent.bind(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void silent.close());
+  expect(await check({ hostsFile, nameServers: [`127.0.0.1:${silent.address().port}`] })).toBeUndefined();
 });
 
 test('gives up on a stalled response, and never rejects', async () => {
