@@ -102,8 +102,11 @@ function toClaims(service: string, all: readonly Declaration[]): Claim[] {
   });
 }
 
-function findInstanceRejection(policy: RoutePolicy, { ip, port, protocol }: RoutedInstance): string | undefined {
-  return port === 0 || protocol !== 'tcp' ? 'the instance has no TCP port' : findAddressRejection(policy, ip);
+export const hasTcpPort = ({ port, protocol }: Pick<Instance, 'port' | 'protocol'>): boolean =>
+  port !== 0 && protocol === 'tcp';
+
+function findInstanceRejection(policy: RoutePolicy, instance: RoutedInstance): string | undefined {
+  return hasTcpPort(instance) ? findAddressRejection(policy, instance.ip) : 'the instance has no TCP port';
 }
 
 function excerpt(text: string): string {

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { CliContext } from '../../exec/cli/context.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
+import { hasTcpPort } from '../../model/routes/claims.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
 import { formatRoute, parseDeclaredRoutes } from '../../model/routes/route.ts';
 import {
@@ -16,6 +17,8 @@ import {
   PLACEHOLDER_CONTEXT,
 } from '../definitions/consul/config-file.ts';
 import { listUnsupportedFields, ROUTE_META_KEY } from '../definitions/consul/schema.ts';
+import { parseRegistratorId } from '../definitions/consul/store-id.ts';
+import type { ServiceDefinition } from '../definitions/native/definition.ts';
 import { describeInvalidRoutes } from '../service/invalid-routes.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
 import { HOST_CHECKS_MAX } from '../sources/api/host-checks.ts';
@@ -79,7 +82,7 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
       const found = parseDefinitions(file, text, dialect);
       services += resolveDefinitions(found.services, file, PLACEHOLDER_CONTEXT).length;
       errors.push(...found.errors.map((reason) => ({ file, reason })));
-      errors.push(...found.services.flatMap(({ name, routes }) => findRouteErrors(file, name, routes)));
+      errors.push(...found.services.flatMap((service) => findRouteErrors(file, service)));
       routes.push(...found.services.flatMap((service) => listOptions(file, service.name, service.routes)));
       warnings.push(...found.warnings.map((reason) => ({ file, reason })));
       if (found.consul !== undefined) consulFiles.set(file, found.consul);
@@ -92,8 +95,10 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
   }
   const merged = mergeFiles(consulFiles);
   for (const [id, { definition, file }] of merged.services) {
-    errors.push(...findRouteErrors(file, id, [definition.meta?.[ROUTE_META_KEY] ?? '']));
-    routes.push(...listOptions(file, id, [definition.meta?.[ROUTE_META_KEY] ?? '']));
+    const declared = [definition.meta?.[ROUTE_META_KEY] ?? ''];
+    const protocol = parseRegistratorId(id)?.protocol;
+    errors.push(...findRouteErrors(file, { name: id, port: definition.port ?? 0, protocol, routes: declared }));
+    routes.push(...listOptions(file, id, declared));
     warnings.push(
       ...listUnsupportedFields(definition).map((text) => ({ file, reason: `service ${JSON.stringify(id)}: ${text}` })),
     );
@@ -109,9 +114,15 @@ async function validateFiles(files: readonly string[], dialect: Dialect): Promis
   };
 }
 
-function findRouteErrors(file: string, service: string, declared: readonly string[] | undefined): FileProblem[] {
-  const reasons = describeInvalidRoutes(declareRoutes(declared).routes);
-  return reasons.map((reason) => ({ file, reason: `service ${JSON.stringify(service)}: ${reason}` }));
+function findRouteErrors(
+  file: string,
+  { name, port, protocol = 'tcp', routes: declared }: Pick<ServiceDefinition, 'name' | 'port' | 'protocol' | 'routes'>,
+): FileProblem[] {
+  const { routes } = declareRoutes(declared);
+  const reasons = describeInvalidRoutes(routes);
+  if (routes !== undefined && !hasTcpPort({ port, protocol }))
+    reasons.push('its routes cannot be served, because it has no TCP port');
+  return reasons.map((reason) => ({ file, reason: `service ${JSON.stringify(name)}: ${reason}` }));
 }
 
 function listOptions(file: string, service: string, declared: readonly string[] | undefined): FileProblem[] {

@@ -152,7 +152,7 @@ describe('a route that applies to no port', () => {
 it('validate fails on an invalid route, but counts its service as valid', async () => {
   const files = await writeFiles({
     'a.toml': 'name = "a"\nport = 80\nroutes = ["a.test", "a.test:80"]',
-    'b.hcl': 'service {\n name = "b"\n meta = { "roster-route" = "/b/*" }\n}',
+    'b.hcl': 'service {\n name = "b"\n port = 80\n meta = { "roster-route" = "/b/*" }\n}',
   });
   const write = vi.fn<(text: string) => void>();
   expect(await runRegistrator(['validate', files], { env: {}, write })).toBe(1);
@@ -160,6 +160,22 @@ it('validate fails on an invalid route, but counts its service as valid', async 
   expect(text).toContain('error: service "a": route "a.test:80" is skipped: remove the port');
   expect(text).toContain('error: service "b": route "/b/*" is skipped');
   expect(text).toContain('2 valid services, 2 errors');
+});
+
+it('validate fails on the routes of a service without a TCP port', async () => {
+  const files = await writeFiles({
+    'a.toml': 'name = "a"\nport = "none"\nroutes = ["a.test"]',
+    'b.toml': 'name = "b"\nport = 53\nprotocol = "udp"\nroutes = ["b.test"]',
+    'c.hcl': 'service {\n name = "c"\n meta = { "roster-route" = "c.test" }\n}',
+    'd.toml': 'name = "d"\nport = "none"',
+    'e.hcl': 'service {\n name = "e"\n}',
+  });
+  const write = vi.fn<(text: string) => void>();
+  expect(await runRegistrator(['validate', files], { env: {}, write })).toBe(1);
+  const text = write.mock.calls.join('');
+  for (const name of ['a', 'b', 'c'])
+    expect(text).toContain(`error: service "${name}": its routes cannot be served, because it has no TCP port`);
+  expect(text).toContain('5 valid services, 3 errors');
 });
 
 it('exec stores the routes of its flags, however hostile, and not those of ROSTER_ROUTE', async () => {
