@@ -78,10 +78,10 @@ function explainNoPort(
   return ['no TCP port is registered', ...causes].join('; ');
 }
 
+/** Suggests no port, because nothing tells which of them speaks HTTP. */
 function explainSeveralPorts(source: string, ports: readonly Port[]): string {
-  const { port } = ports[0]!;
-  const example = source.startsWith('environment') ? `ROSTER_${port}_ROUTE` : `roster.${port}.route`;
-  return `it matches several TCP ports (${formatPorts(ports)}); name one, as in ${example}`;
+  const example = source.startsWith('environment') ? 'ROSTER_PORT_ROUTE' : 'roster.PORT.route';
+  return `it matches several TCP ports (${formatPorts(ports)}); use ${example}, where PORT is the one that serves HTTP`;
 }
 
 /** A container can publish a range of thousands of ports. */

@@ -156,11 +156,11 @@ describe('what is not a route', () => {
 
 describe('the routed port', () => {
   const TWO = ['80/tcp', '9090/tcp'];
-  const SEVERAL = 'it matches several TCP ports (80, 9090); name one, as in';
+  const SEVERAL = 'it matches several TCP ports (80, 9090); use';
 
   it.for<[Record<string, string>, Record<string, string>, string[], string[], string?]>([
-    [{ 'roster.route': 'a' }, {}, TWO, [], `label roster.route is ignored: ${SEVERAL} roster.80.route`],
-    [{}, { ROSTER_ROUTE: 'a' }, TWO, [], `${SEVERAL} ROSTER_80_ROUTE`],
+    [{ 'roster.route': 'a' }, {}, TWO, [], `label roster.route is ignored: ${SEVERAL} roster.PORT.route`],
+    [{}, { ROSTER_ROUTE: 'a' }, TWO, [], `${SEVERAL} ROSTER_PORT_ROUTE`],
     [{ 'roster.routes': 'a' }, {}, ['80/tcp'], [], 'label roster.routes is ignored: the name is singular'],
     [{ 'roster.1-9999.route': 'a' }, {}, TWO, [], SEVERAL],
     [{ 'roster.80.route': 'a' }, { ROSTER_9090_ROUTE: 'b' }, TWO, ['web-80 a', 'web-9090 b']],
@@ -193,7 +193,7 @@ describe('the routed port', () => {
     expect(listRoutes({ 'roster.route': 'a' })).toEqual([undefined, undefined]);
     expect(listRoutes({ 'roster.80.route': 'a', 'roster.80.name': 'x,y' })).toEqual([['a'], undefined, undefined]);
     expect(evaluateAnnotations({ 'roster.route': 'a' }, [80, 9090]).routeProblems).toEqual([
-      `annotation roster.route is ignored: ${SEVERAL} roster.80.route`,
+      `annotation roster.route is ignored: ${SEVERAL} roster.PORT.route, where PORT is the one that serves HTTP`,
     ]);
   });
 });
