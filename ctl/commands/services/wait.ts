@@ -2,7 +2,7 @@
 import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
-import { printText } from '../../output/columns.ts';
+import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { checkNames, formatQuantity, isJson } from './format.ts';
 import { matchOnOneNode } from './match.ts';
 import type { FleetReadScope, FleetView, PrefixFlags } from './read-fleet.ts';
@@ -35,6 +35,7 @@ export async function waitForService(
     optional: ['failures', 'overrides'],
   };
   let healthy = 0;
+  let unweighted: InstanceStatus[] = [];
   const describe = (): string =>
     `${name} has ${formatQuantity(healthy, 'healthy instance')}${node === undefined ? '' : ` on ${node}`}`;
   const files = await waitUntil(context, scope, flags.timeout ?? WAIT_TIMEOUT_MS, (view) => {
@@ -43,21 +44,26 @@ export async function waitForService(
     healthy = instances.filter(isHealthy).length;
     let pending: string | undefined;
     if (healthy < flags.healthy) pending = `${describe()}, expected at least ${flags.healthy}`;
-    else if (flags.healthy > 0 && hasOnlyZeroWeights(instances)) pending = `${describe()}, but all weights are 0`;
+    // A canary may have weight 0 on purpose, so weights matter only in a wait for the service as a whole.
+    else if (flags.healthy > 0 && ids.length === 0 && hasOnlyZeroWeights(all))
+      pending = `${describe()}, but all weights are 0`;
     pending = ids.map((word) => explainNotReady(view, instances, word)).find(Boolean) ?? pending;
+    unweighted = ids.flatMap((word) => matchOnOneNode(view, instances, word)).filter(({ weight }) => weight === 0);
     if (flags.rendered) return evaluateFiles(listRenderedFiles(view, name), [name], pending);
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
+  for (const id of new Set(unweighted.map((instance) => instance.id)))
+    context.warn(`Warning: ${sanitizeForTerminal(id)} has weight 0, so it receives no traffic`);
   if (json) context.print(JSON.stringify({ service: name, healthy, files: filesToJson(files) }));
   else printText(context, [`${describe()}.`, ...describeAppliedFiles('Applied to', files)].join(' '));
 }
 
-/** Returns undefined once every instance that `word` refers to can receive traffic. */
+/** Returns undefined once every instance that `word` refers to is healthy. */
 function explainNotReady(view: FleetView, instances: readonly InstanceStatus[], word: string): string | undefined {
   const matches = matchOnOneNode(view, instances, word);
   if (matches.length === 0) return `${word} is not registered`;
-  const waiting = matches.find((instance) => !isHealthy(instance) || instance.weight === 0);
+  const waiting = matches.find((instance) => !isHealthy(instance));
   if (waiting === undefined) return undefined;
   const { id, state, detail } = waiting;
-  return isHealthy(waiting) ? `${id} has weight 0` : `${id} is ${STATE_LABELS[state]}${detail && ` (${detail})`}`;
+  return `${id} is ${STATE_LABELS[state]}${detail && ` (${detail})`}`;
 }

@@ -105,12 +105,19 @@ it('waits for the given containers, however many other instances are healthy', a
   expect(await explainWait('--node h1')).toContain('web has 0 healthy instances on h1');
 
   await register('h1:web-1:80', 'web-1', { container: CONTAINER, state: 'up' });
-  await register('h1:web-1:81', 'web-1', { container: CONTAINER, state: 'up', weight: 0 });
-  expect(await explainWait(SHORT_ID)).toContain('h1:web-1:81 has weight 0');
   await register('h1:web-1:81', 'web-1', { container: CONTAINER, state: 'starting' });
   expect(await explainWait(SHORT_ID)).toContain('h1:web-1:81 is starting');
 
   const waiting = run(`wait web ${SHORT_ID}`);
   await register('h1:web-1:81', 'web-1', { container: CONTAINER, state: 'up' });
   expect(await waiting).toMatchObject({ code: 0, stdout: 'web has 3 healthy instances.\n' });
+});
+
+it('does not wait for a canary with weight 0 to get a weight', async () => {
+  await register('h1:web-1:80', 'web-1', { state: 'up', weight: 0 });
+  const warning = 'Warning: h1:web-1:80 has weight 0, so it receives no traffic\n';
+  expect(await run('wait web web-1')).toMatchObject({ code: 0, stderr: warning });
+  expect((await run('wait web --timeout 1ms')).stderr).toContain('all weights are 0');
+  await register('h2:web-2:80', 'web-2', { state: 'up' });
+  expect(await run('wait web --node h1')).toMatchObject({ code: 0, stderr: '' });
 });
