@@ -43,6 +43,10 @@ export interface FailureEvent {
 
 /** Callbacks for metrics and notifications. Called synchronously; must not throw. */
 export interface RendererHooks {
+  /** Called each time the resource files have been read, before the files of new resources are written. */
+  onDefined?(): void;
+  /** Called when a change completes or fails, or a rollout's state changes. */
+  onSettled?(): void;
   /** Called each time a template runs, even if its output is unchanged. */
   onRun?(dest: string): void;
   onRender?(event: RenderEvent): void;

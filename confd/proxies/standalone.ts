@@ -3,7 +3,7 @@
  * that the proxy starts with the last known routes even while the store is unreachable.
  */
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -72,6 +72,10 @@ export class StandaloneProxy {
     return { text: formatResource(this.#describe(), this.#choice), standalone: this.#standalone };
   }
 
+  get dest(): string {
+    return this.#describe().dest;
+  }
+
   /** Set from a crash until the proxy is up again. */
   get problem(): string | undefined {
     const isUp = this.#child?.pid !== undefined && existsSync(resolvePidFile(this.#runDir.path));
@@ -136,6 +140,8 @@ export class StandaloneProxy {
     child.log = log;
     child.listener.onCrash = ({ outcome }) => {
       this.#crash = outcome;
+      // A killed proxy leaves this file, which would make every attempt to restart it look successful.
+      void rm(resolvePidFile(this.#runDir.path), { force: true }).catch(() => {});
       if (this.#choice.name === 'caddy') void this.#setAsideUnusableConfig(log).catch(() => {});
     };
     await child.reload();

@@ -190,6 +190,13 @@ export class Renderer {
     return this.#areResourcesLoaded;
   }
 
+  /** The destinations of the resources that configure a proxy. */
+  get proxyFiles(): string[] {
+    return this.#resources.sets.flatMap((set) =>
+      set.resource.templates.flatMap(({ proxy, dest }) => (proxy ? dest : [])),
+    );
+  }
+
   /** Invalid resource files. */
   get definitionErrors(): readonly { file: string; message: string }[] {
     return this.#definitions.errors;
@@ -318,6 +325,7 @@ export class Renderer {
     this.#areResourcesLoaded = true;
     this.#mayHaveSecrets();
     this.#reporter.publish();
+    this.#options.hooks?.onDefined?.();
     if (mirror.watching) this.#resources.start(added);
   }
 
@@ -376,7 +384,10 @@ export class Renderer {
       reloadSlots: this.#reloadSlots,
       children: this.#resources.children,
       stopping: this.#options.stopping,
-      onSettled: () => this.#reporter.handleSettled(),
+      onSettled: () => {
+        this.#reporter.handleSettled();
+        hooks.onSettled?.();
+      },
       onCrash: (members, exit) => this.#reporter.handleCrash(members, exit),
       isOneTime: this.#isOneTime,
       rolloutStore: this.#options.rolloutStore,
