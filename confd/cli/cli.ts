@@ -27,6 +27,7 @@ import { formatIdentity } from './renderer-identity.ts';
 import { MissingKeysError, requireKeys, retryUntilAvailable } from './retry-keys.ts';
 import { readSettings, type Settings } from './settings.ts';
 import { formatUsage } from './settings-table.ts';
+import { StatusServer } from './status-server.ts';
 
 /** The command's input and output. Every field has a default. */
 export interface ConfdIo {
@@ -78,6 +79,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
   const print = io.print ?? ((text: string) => void process.stdout.write(text));
   const printError = io.complain ?? ((text: string) => void process.stderr.write(text));
   const children = new SupervisedChildren();
+  const status = new StatusServer();
   let proxy: StandaloneProxy | undefined;
   try {
     if (argv[0] === 'status') {
@@ -98,10 +100,14 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
     // Started first, because finding the store can take indefinitely.
-    if (!isPreview) await proxy?.start(settings.stateDir, environment, openLog(settings, io), signal);
+    if (proxy !== undefined && !isPreview) {
+      await proxy.start(settings.stateDir, environment, openLog(settings, io), signal);
+      await openMonitor(settings, { status, proxy });
+    }
     return await runSessions(await openSession(settings, limitMs, signal, io, true), argv, signal, io, {
       children,
       proxy,
+      status,
     });
   } catch (error) {
     if (error instanceof UsageError) {
@@ -112,6 +118,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     printError(`roster confd: ${error.message}\n`);
     return EXIT_FAILED;
   } finally {
+    await status.close();
     await children.stopOrphans();
     await proxy?.close();
   }
@@ -200,13 +207,11 @@ async function runSessions(
     if (!session.settings.onetime) reloads = reloads.then(reload);
     return reloads;
   });
-  let monitor: Monitor | undefined;
   const accepted = new AcceptedTemplates();
   for (;;) {
     const publisher = await openPublisher(session);
     try {
-      // Loaded on demand, because importing the metrics library takes longer than a small render.
-      if (session.settings.listen !== undefined) monitor ??= new (await import('./monitor.ts')).Monitor();
+      const monitor = await openMonitor(session.settings, processes);
       const running = { ...session, ...processes, accepted, stopping: signal, publisher };
       const code = await runSession(running, AbortSignal.any([signal, restart.signal]), io, monitor);
       if (signal.aborted || next === undefined) return code;
@@ -226,6 +231,16 @@ async function runSessions(
 interface Processes {
   children: SupervisedChildren;
   proxy: StandaloneProxy | undefined;
+  status: StatusServer;
+}
+
+async function openMonitor(
+  settings: Settings,
+  { status, proxy }: Pick<Processes, 'status' | 'proxy'>,
+): Promise<Monitor | undefined> {
+  const monitor = await status.configure(settings);
+  monitor?.watchProxy(settings.onetime || settings.noop ? undefined : settings.routeProbePort, proxy);
+  return monitor;
 }
 
 interface RunningSession extends Session, Processes {
@@ -273,24 +288,16 @@ async function runSession(
   monitor: Monitor | undefined,
 ): Promise<number> {
   const { settings } = session;
-  // A preview must not listen, because the renderer being previewed may already own the address.
-  const isPreview = settings.onetime && (settings.noop || settings.stdout);
-  const address = isPreview ? undefined : settings.listen;
-  const listener = address === undefined ? undefined : await monitor?.listen(address, settings.allowedHosts);
+  if (settings.onetime) return renderOnce(session, signal, io, monitor);
+  const mode = settings.watch ? 'watch' : 'poll';
+  const renderer = createRenderer(session, io, monitor);
+  const traffic = watchTraffic(renderer, session, monitor);
   try {
-    if (settings.onetime) return await renderOnce(session, signal, io, monitor);
-    const mode = settings.watch ? 'watch' : 'poll';
-    const renderer = createRenderer(session, io, monitor);
-    const traffic = watchTraffic(renderer, session, monitor);
-    try {
-      await renderer.run({ mode, intervalMs: settings.intervalMs }, signal);
-    } finally {
-      await traffic?.close();
-    }
-    return 0;
+    await renderer.run({ mode, intervalMs: settings.intervalMs }, signal);
   } finally {
-    await listener?.close();
+    await traffic?.close();
   }
+  return 0;
 }
 
 /** Requests are counted only if the results are published or exported. */
@@ -371,7 +378,7 @@ function createRenderer(
     ...(publisher === undefined ? {} : { publisher }),
     ...(io.onReady === undefined ? {} : { onReady: io.onReady }),
   });
-  monitor?.watch(renderer, proxy);
+  monitor?.watch(renderer);
   publisher?.reporter?.addSources({
     readers: () => ({ renderer: renderer.freshness }),
     holds: () => renderer.holds ?? [],

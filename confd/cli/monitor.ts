@@ -8,6 +8,7 @@ import { formatHoldMetrics, type HoldStatus } from '../../client/catalog/report.
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
 import { isLocalRequest } from '../../lib/http/peer.ts';
 import { createRouter, json, type Reply } from '../../lib/http/router.ts';
@@ -17,6 +18,7 @@ import type { ResourceStatus } from '../render/renderer.ts';
 import type { SiteCertificateReport } from '../routes/https/site-certificates.ts';
 import type { TrafficMonitor } from '../traffic/traffic-monitor.ts';
 import { addCertificateMetrics } from './certificate-metrics.ts';
+import { Readiness } from './readiness.ts';
 import { parseListenFlag } from './settings.ts';
 import { hideMessages, type StatusReport } from './status-report.ts';
 import { addTrafficMetrics } from './traffic-metrics.ts';
@@ -26,6 +28,8 @@ export interface MonitoredRenderer {
   status(): ResourceStatus[];
   /** Whether the resource files have been read. */
   readonly isDefined: boolean;
+  /** The destinations of the resources that configure a proxy. */
+  readonly proxyFiles?: readonly string[];
   readonly trouble?: string | undefined;
   readonly freshness?: Freshness | undefined;
   readonly retainedKeys?: number;
@@ -34,9 +38,14 @@ export interface MonitoredRenderer {
   readonly definitionErrors: readonly { file: string; message: string }[];
 }
 
+/** A proxy that the renderer runs itself. */
 export interface MonitoredProxy {
+  readonly dest: string;
   readonly problem: string | undefined;
 }
+
+/** Listing the targets after each one has settled would take quadratic time. */
+const READINESS_DELAY_MS = 20;
 
 /** In seconds. The range covers HAProxy socket commands as well as delayed reloads. */
 const LATENCY_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
@@ -50,14 +59,14 @@ export class Monitor {
   readonly #failures: Counter<'stage'>;
   readonly #writeLatency: Histogram;
   readonly #reloadLatency: Histogram;
-  /** Targets that have been in sync at least once. */
-  readonly #syncedTargets = new Set<string>();
+  readonly #readiness = new Readiness();
+  readonly #readinessUpdate = new ScheduledTask(() => this.#updateTargets(), { unref: true });
   /** For each target, the time of the first change that has been written but not yet loaded. */
   readonly #pendingReloads = new Map<string, number>();
   #renderer: MonitoredRenderer | undefined;
   #proxy: MonitoredProxy | undefined;
   #traffic: TrafficMonitor | undefined;
-  #wereResourcesLoaded = false;
+  #probePort: number | undefined;
   #hasProcessMetrics = false;
 
   constructor() {
@@ -148,10 +157,20 @@ export class Monitor {
     });
   }
 
-  /** Sets the renderer whose status is reported, and the proxy that it runs. */
-  watch(renderer: MonitoredRenderer, proxy?: MonitoredProxy): void {
+  /** Sets the renderer whose status is reported. Its predecessor's readiness holds until it has read its resources. */
+  watch(renderer: MonitoredRenderer): void {
     this.#renderer = renderer;
+  }
+
+  /** Sets the port on which a proxy is probed, and the proxy that the renderer runs, if any. */
+  watchProxy(probePort: number | undefined, proxy: MonitoredProxy | undefined): void {
+    this.#probePort = probePort;
     this.#proxy = proxy;
+    if (proxy !== undefined) this.#readiness.setProxy([proxy.dest], probePort);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#readinessUpdate.close(), this.#readiness.close()]);
   }
 
   watchTraffic(traffic: TrafficMonitor): void {
@@ -159,7 +178,8 @@ export class Monitor {
   }
 
   get #trouble(): string | undefined {
-    return [this.#proxy?.problem, this.#renderer?.trouble].filter(Boolean).join('. ') || undefined;
+    const ofRenderer = this.#proxy && !this.#renderer ? 'the store has not been found yet' : this.#renderer?.trouble;
+    return [this.#proxy?.problem ?? this.#readiness.problem, ofRenderer].filter(Boolean).join('. ') || undefined;
   }
 
   /** Returns hooks that count events and forward them to `delegate`. */
@@ -171,8 +191,18 @@ export class Monitor {
       const changes = dests.flatMap((dest) => this.#pendingReloads.get(dest) ?? []);
       if (changes.length > 0) observe(this.#reloadLatency, Math.min(...changes));
       for (const dest of dests) this.#pendingReloads.delete(dest);
+      this.#readiness.recordReload(dests);
     };
     return {
+      onDefined: () => {
+        if (this.#proxy === undefined) this.#readiness.setProxy(this.#renderer?.proxyFiles ?? [], this.#probePort);
+        this.#updateTargets();
+        delegate.onDefined?.();
+      },
+      onSettled: () => {
+        this.#readinessUpdate.runIn(READINESS_DELAY_MS);
+        delegate.onSettled?.();
+      },
       onRun: (dest) => {
         this.#runs.inc();
         delegate.onRun?.(dest);
@@ -238,17 +268,8 @@ export class Monitor {
     return { renderer: this.#renderer?.freshness };
   }
 
-  /**
-   * Returns the targets that have never been in sync. A target stays ready once it has been in sync, because its old
-   * file remains if a new version fails. A target whose rollout deliberately keeps the old file also counts as ready.
-   */
-  #listUnreadyTargets(): string[] {
-    const { resources } = this.#buildReport();
-    for (const { dest, state, rollout } of resources) {
-      const isKept = state === 'waiting' && (rollout === 'waiting' || rollout === 'halted');
-      if (state === 'in sync' || isKept) this.#syncedTargets.add(dest);
-    }
-    return resources.map(({ dest }) => dest).filter((dest) => !this.#syncedTargets.has(dest));
+  #updateTargets(): void {
+    if (this.#renderer?.isDefined) this.#readiness.setTargets(this.#renderer.status());
   }
 
   async #serveMetrics(): Promise<Reply> {
@@ -257,9 +278,8 @@ export class Monitor {
   }
 
   #serveReadiness(): Reply {
-    // A renderer that replaces another after a settings reload is ready immediately.
-    this.#wereResourcesLoaded ||= this.#renderer?.isDefined === true;
-    const missing = this.#wereResourcesLoaded ? this.#listUnreadyTargets() : ['the first render'];
+    // Another program may be answering on the port of a proxy that cannot start.
+    const missing = [...this.#readiness.missing, ...(this.#proxy?.problem === undefined ? [] : ['a running proxy'])];
     return json({ ready: missing.length === 0, missing }, missing.length === 0 ? 200 : 503);
   }
 }

@@ -2,7 +2,7 @@
  * Checks that the proxy serves each host from the generated configuration. A confirmed reload does not prove that: the
  * proxy may have stopped since, may not include the file, or may prefer a hand-written site.
  */
-import { request } from 'node:http';
+import { type RequestOptions, request } from 'node:http';
 import type { Logger } from '../../lib/log/log.ts';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { REPORTED_ITEMS_MAX, type UnservedHost } from '../../model/routing-report.ts';
@@ -17,6 +17,21 @@ import {
 
 /** The templates answer an OPTIONS request from 127.0.0.1 that has this header with the site's digest. */
 export const PROBE_HEADER = 'X-Roster-Probe';
+
+/** Matches a configuration that answers probes. nginx spells the header with underscores. */
+export const PROBE_RULE = new RegExp(PROBE_HEADER.replaceAll('-', '[-_]'), 'i');
+
+export function toProbeRequest(port: number, host: string): RequestOptions {
+  const headers = { host, [PROBE_HEADER]: '1' };
+  return {
+    host: '127.0.0.1',
+    port,
+    method: 'OPTIONS',
+    headers,
+    agent: false,
+    signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
+  };
+}
 
 const DEFAULT_TIMING: ProbeTiming = { intervalMs: 5_000, retryMs: 250, graceMs: 10_000 };
 
@@ -40,10 +55,8 @@ export class RouteProbe extends HostProbe {
   }
 
   protected override probe(host: string): Promise<ProbeFailure | undefined> {
-    const headers = { host: toProbedName(host), [PROBE_HEADER]: '1' };
-    const options = { host: '127.0.0.1', port: this.#port, method: 'OPTIONS', headers, agent: false };
     return new Promise((resolve) => {
-      const call = request({ ...options, signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) }, (response) => {
+      const call = request(toProbeRequest(this.#port, toProbedName(host)), (response) => {
         // A digest is too short to be split, and another site's response may be of any size.
         const finish = (chunk?: Buffer): void => {
           const isServed = chunk !== undefined && this.getAnswers(host).includes(chunk.toString());

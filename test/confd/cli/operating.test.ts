@@ -257,6 +257,29 @@ describe('operating the renderer', () => {
     }
   });
 
+  it('is ready after a failed update, although nobody asked before it', async () => {
+    const port = await freePort();
+    const stop = new AbortController();
+    let reload: (() => Promise<void>) | undefined;
+    const io: ConfdIo = { onReload: (callback) => (reload = callback) };
+    const running = confd(['-watch', ...fromFile(), '-listen', `127.0.0.1:${port}`], io, stop.signal);
+    const readStatus = async () => (await confd(['status', '--listen', `127.0.0.1:${port}`])).printed;
+    const ready = async () => (await fetch(`http://127.0.0.1:${port}/ready`)).status;
+    try {
+      await expect.poll(readStatus, pollOptions).toContain('in sync');
+      await writeFile(values, 'app: {b: 1}\n');
+      await expect.poll(readStatus, pollOptions).toContain('failed');
+      expect(await ready()).toBe(200);
+      for (let round = 0; round < 5; round++) {
+        await reload!();
+        for (let request = 0; request < 10; request++) expect(await ready()).toBe(200);
+      }
+    } finally {
+      stop.abort();
+      await running;
+    }
+  });
+
   it('is not ready before the resource files have been read', async () => {
     const monitor = new Monitor();
     const socket = join(directory, 'ready.sock');
@@ -274,6 +297,7 @@ describe('operating the renderer', () => {
       monitor.watch(renderer);
       expect(await ready()).toBe(503);
       monitor.watch({ ...renderer, isDefined: true });
+      monitor.createHooks().onDefined?.();
       expect(await ready()).toBe(200);
       monitor.watch(renderer);
       expect(await ready()).toBe(200);
