@@ -140,7 +140,9 @@ export class TemplateTargets implements KeyReader {
   }
 
   describeRouting(): PublishedTemplate['routing'] {
-    const routes = this.#settings.noop ? undefined : this.#routes;
+    // A proxy's template can fail before it asks for the routes, and its renderer is a load balancer all the same.
+    const hasFailed = this.resource.proxy !== undefined && this.status().some(({ state }) => state === 'failed');
+    const routes = this.#settings.noop ? undefined : hasFailed ? this.#settings.catalog?.routes : this.#routes;
     const report = routes && { ...routes.report, refused: toRefusedRoutes(this.#refusals) };
     return report && (this.#proxyTemplate?.extendReport(report) ?? report);
   }
