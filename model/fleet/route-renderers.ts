@@ -4,7 +4,7 @@ import { isReloadConfirmed, type PublishedTemplate } from '../renderer-report.ts
 import { formatRouteKey, type Route } from '../routes/route.ts';
 import type { RoutingReport } from '../routing-report.ts';
 import type { InstanceRecord } from '../services/layout.ts';
-import type { NodeStatus } from './node-status.ts';
+import type { NodeStatus, ProcessStatus } from './node-status.ts';
 import { isSameList } from './rendered.ts';
 
 /** Why a route that should be served is not known to be. */
@@ -20,6 +20,8 @@ export interface ReportedFile {
 }
 
 export interface RouteRenderer {
+  /** Undefined if `name` is. */
+  readonly node: string | undefined;
   /** The node, with the file if it has several. Undefined for the placeholder that stands in for no report. */
   readonly name: string | undefined;
   readonly routing: RoutingReport;
@@ -72,6 +74,7 @@ export function listRouteRenderers(
     return records.map(({ record, routing }) => {
       const doubt = findFileDoubt(node, record, status);
       return {
+        node,
         name: records.length === 1 ? node : `${node}:${record.dest ?? record.resource}`,
         routing,
         findDoubt: (service, instances) => doubt ?? findServiceDoubt(node, record, service, instances),
@@ -79,6 +82,8 @@ export function listRouteRenderers(
     });
   });
   if (renderers.length > 0) return renderers;
+  const silent = hasAllFiles ? listSilentRenderers(nodes, [], hasAllFiles) : [];
+  if (silent.length > 0) return silent.map(({ node, doubt }) => createPlaceholder(node, doubt));
   const doubt: RouteDoubt = hasAllFiles
     ? {
         state: 'unreported',
@@ -89,13 +94,34 @@ export function listRouteRenderers(
 }
 
 function createPlaceholder(name: string | undefined, doubt: RouteDoubt): RouteRenderer {
-  return { name, routing: PERMISSIVE_ROUTING, findDoubt: () => doubt };
+  return { node: name, name, routing: PERMISSIVE_ROUTING, findDoubt: () => doubt };
+}
+
+/** A node record keeps its certificate group after the renderer's reports have expired. */
+export const isLoadBalancer = ({ certificateGroup }: ProcessStatus): boolean => certificateGroup !== undefined;
+
+/**
+ * Returns the load balancers that are not among the `reporting` nodes. Their proxies may still receive requests, so they
+ * count until their node records are removed, by a clean stop or by `node forget`.
+ */
+export function listSilentRenderers(
+  nodes: readonly NodeStatus[],
+  reporting: readonly (string | undefined)[],
+  hasAllFiles: boolean,
+): { node: string; doubt: RouteDoubt }[] {
+  return nodes.flatMap((status) => {
+    const { name: node, processes } = status;
+    if (!processes.some(isLoadBalancer) || reporting.includes(node)) return [];
+    const reason = findRendererDoubt(node, status) ?? (hasAllFiles && `the report of ${node} is missing`);
+    return reason ? { node, doubt: { state: 'unknown', reason } as const } : [];
+  });
 }
 
 /** Returns why the reports of a node may be out of date. */
 export function findRendererDoubt(node: string, status: NodeStatus | undefined): string | undefined {
   const processes = status?.processes.filter(({ role }) => role === 'renderer') ?? [];
-  if (processes.length > 0 && processes.every(({ state }) => state !== 'alive'))
+  const gone = processes.filter(({ state }) => state !== 'alive');
+  if (gone.some(isLoadBalancer) || (gone.length > 0 && gone.length === processes.length))
     return `the renderer on ${node} is unreachable`;
   const [stale] = processes.flatMap((process) => (process.state === 'alive' ? process.stale : []));
   return stale && `the renderer on ${node} is stale (${stale.cause})`;

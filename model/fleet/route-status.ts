@@ -17,7 +17,9 @@ import {
   findOptionProblem,
   findProbeDoubt,
   findRendererDoubt,
+  isLoadBalancer,
   listRouteRenderers,
+  listSilentRenderers,
   PERMISSIVE_ROUTING,
   type ReportedFile,
   type RouteDoubt,
@@ -120,11 +122,24 @@ export function buildRouteStatuses(sources: RouteSources, only?: string): RouteS
     renderers.flatMap(({ routing }) => routing.held),
     formatId,
   );
+  const balancers = sources.nodes.filter(({ processes }) => processes.some(isLoadBalancer));
+  const listSilent = (reporting: readonly { node: string | undefined }[]) =>
+    reporting.some(({ node }) => node === undefined)
+      ? []
+      : listSilentRenderers(
+          balancers,
+          reporting.map(({ node }) => node),
+          isComplete,
+        );
   const statuses = [...findings].flatMap(([id, own]): RouteStatus | [] => {
     const [first] = own;
     if (first === undefined) return [];
     const states = declarers.get(id) ?? [];
     const held = (heldRoutes.get(id) ?? []).reduce((most, { count }) => Math.max(most, count), 0);
+    const reporting = verdicts.get(first.service) ?? renderers;
+    // The policy of a silent renderer is unknown, so it adds nothing to a declaration that the others do not serve.
+    const silent = own.every(({ state }) => isRouteProblem(state)) ? [] : listSilent(reporting);
+    const unknown = silent.map(({ node, doubt }) => ({ ...doubt, renderer: node }));
     return {
       route: first.route,
       service: first.service,
@@ -138,7 +153,7 @@ export function buildRouteStatuses(sources: RouteSources, only?: string): RouteS
         sources.hasAllServices || verdicts.has(first.service)
           ? own.find(({ outage }) => outage !== undefined)?.outage
           : undefined,
-      outcomes: toOutcomes(own, verdicts.get(first.service)?.length ?? renderers.length),
+      outcomes: toOutcomes([...own, ...unknown], reporting.length + unknown.length),
     };
   });
   return statuses.sort((a, b) => compareCodeUnits(a.route, b.route) || compareNames(a.service, b.service));
@@ -199,7 +214,10 @@ function adoptVerdicts(
   });
 }
 
-function toOutcomes(findings: readonly RendererFinding[], rendererCount: number): RouteOutcome[] {
+function toOutcomes(
+  findings: readonly Omit<RendererFinding, keyof Declaration>[],
+  rendererCount: number,
+): RouteOutcome[] {
   return [...groupBy(findings, ({ state }) => state)].map(([state, alike]) => {
     const names = [...new Set(alike.map(({ renderer }) => renderer))].sort(compareNames);
     const reasons = [...new Set(alike.flatMap(({ reason }) => reason ?? []))];

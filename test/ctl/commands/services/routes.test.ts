@@ -130,6 +130,37 @@ describe('route list', () => {
     expect((await listStatuses()).filter((line) => line.endsWith('not served'))).toHaveLength(3);
   });
 
+  it('names a load balancer without a report until its node is forgotten', async () => {
+    const balancer = { role: 'renderer', certificateGroup: 'default' } as const;
+    await register('shop', ['a.example.com', '/all']);
+    await put(buildProcessKeys('lb-1', balancer, false, 'renderer'));
+    await put(buildProcessKeys('app-1', { role: 'renderer' }, false, 'renderer'));
+    expect(await listStatuses()).toEqual(['/all shop: unknown', 'a.example.com shop: unknown']);
+
+    await report('lb-2', { retained: [{ route: 'old.example.com', service: 'old' }] });
+    const expected = [
+      '/all shop: rejected',
+      'a.example.com shop: active on lb-2; unknown on lb-1',
+      'old.example.com old: retained (503) on lb-2; unknown on lb-1',
+    ];
+    expect(await listStatuses()).toEqual(expected);
+    for (const command of ['route list', 'service get shop'])
+      expect((await run(...command.split(' '))).stdout).toContain('unknown: the renderer on lb-1 is unreachable');
+    expect((await run('failing')).stdout).toMatch(/lb-1.*unreachable/s);
+
+    // Another renderer on the node does not vouch for the one that is gone.
+    await put(buildProcessKeys('lb-1', { role: 'renderer' }, true, 'other'));
+    expect(await listStatuses()).toEqual(expected);
+    await report('lb-1');
+    expect(await listStatuses('shop')).toContain('a.example.com shop: unknown on lb-1; active on lb-2');
+    await client.delete(formatPublishedKey('lb-1', 'r.toml'));
+
+    expect(await run('node', 'forget', 'lb-1')).toMatchObject({ code: 0 });
+    expect(await listStatuses()).toContain('a.example.com shop: active');
+    await put(buildProcessKeys('lb-1', balancer, true, 'renderer'));
+    expect((await run('route', 'list')).stdout).toContain('unknown: the report of lb-1 is missing');
+  });
+
   it('names the renderers where their policies disagree', async () => {
     await register('first', ['a.example.com']);
     await register('owner', ['a.example.com']);
