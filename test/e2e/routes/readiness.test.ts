@@ -118,14 +118,17 @@ it("tells a packaged proxy's default site from its saved routes", async (context
   await mkdir(join(balancer.confDir, 'conf.d'), { recursive: true });
   const resource = `[template]\nsrc = "routes.tmpl"\ndest = "${dest}"\nproxy = "haproxy"\n`;
   await writeFile(join(balancer.confDir, 'conf.d/routes.toml'), resource);
-  const start = (): (() => Promise<number>) => {
+  const start = (): (() => Promise<void>) => {
     const stop = new AbortController();
     const settings = [`--confdir=${balancer.confDir}`, `--route-probe-port=${balancer.httpPort}`, ...flags];
     const running = runConfd(['--watch', `--node=${balancer.store.endpoint}`, ...settings], stop.signal, {
       environment: {},
     });
-    const finish = (): Promise<number> => (stop.abort(), running);
-    onTestFinished(async () => void (await finish()));
+    const finish = async (): Promise<void> => {
+      stop.abort();
+      await running;
+    };
+    onTestFinished(finish);
     return finish;
   };
   const stopProxy = await serveAnotherSite(balancer.httpPort);
