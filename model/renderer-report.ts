@@ -34,6 +34,8 @@ export interface AppliedList {
    * The IDs of unhealthy or drained instances that `service` returned on request. Subject to the same limit as `held`.
    */
   readonly unusable?: readonly string[] | undefined;
+  /** The IDs of new instances that the routes do not include yet. The digests omit them. Limited like `held`. */
+  readonly delayed?: readonly string[] | undefined;
 }
 
 /** The JSON value of one key. Times are in ISO 8601. Undefined fields are omitted. */
@@ -133,7 +135,7 @@ const STRING_FIELDS = [
 const isAppliedList = (value: unknown): boolean =>
   isObject(value) &&
   [value.address, value.json].every(isOptionalString) &&
-  [value.held, value.unusable].every((ids) => ids === undefined || isStringList(ids));
+  [value.held, value.unusable, value.delayed].every((ids) => ids === undefined || isStringList(ids));
 
 /** Returns undefined if `text` is not a valid record. */
 export function parsePublishedTemplate(text: string): PublishedTemplate | undefined {

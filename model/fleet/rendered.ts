@@ -9,9 +9,9 @@ export type RenderedState =
   { readonly state: 'unused' | 'applied' } | { readonly state: 'pending' | 'failed'; readonly reason: string };
 
 /**
- * `records` are the service's valid records in both layouts, before merging. A held instance that is still in the file
- * keeps the state `pending`; if `removedIds` is given, only those instances do. The report does not indicate whether
- * its renderer is alive.
+ * `records` are the service's valid records in both layouts, before merging. A held instance that is still in the file,
+ * or a delayed one that is not in it yet, keeps the state `pending`; if `removedIds` is given, only those instances do. The
+ * report does not indicate whether its renderer is alive.
  */
 export function computeRenderedState(
   report: PublishedTemplate,
@@ -27,8 +27,13 @@ export function computeRenderedState(
   }
   const applied = listed ?? otherServices;
   if (applied === undefined) return { state: 'unused' };
-  if (!isSameList(applied, records)) return toUnappliedState(report, 'the current instances have not been applied yet');
-  const { held = [], heldTruncated } = applied;
+  const { held = [], heldTruncated, delayed = [] } = applied;
+  const undelayed = records.filter(({ instance }) => !delayed.includes(instance.id));
+  if (!isSameList(applied, undelayed))
+    return toUnappliedState(report, 'the current instances have not been applied yet');
+  const awaited = delayed.filter((id) => removedIds?.includes(id) ?? true);
+  if (awaited.length > 0)
+    return toUnappliedState(report, `new instances are delayed to limit reloads: ${awaited.join(', ')}`);
   const remaining = held.filter((id) => removedIds?.includes(id) ?? true);
   if (remaining.length === 0 && !heldTruncated) return { state: 'applied' };
   const named = remaining.length === 0 ? '' : `: ${remaining.join(', ')}${heldTruncated ? ' and more' : ''}`;

@@ -30,6 +30,17 @@ describe('computeRenderedState', () => {
     expect(computeRenderedState(file, 'web', [a, b])).toEqual({ state: 'failed', reason: 'check: exit 1' });
   });
 
+  it('waits for a delayed instance, except to confirm a change to another one', () => {
+    const file = report({ services: { web: { address: digest(a), delayed: ['b'] } } });
+    expect(computeRenderedState(file, 'web', [a, b])).toEqual({
+      state: 'pending',
+      reason: expect.stringMatching(/delayed.*: b$/),
+    });
+    expect(computeRenderedState(file, 'web', [a, b], ['b']).state).toBe('pending');
+    expect(computeRenderedState(file, 'web', [a, b], ['c']).state).toBe('applied');
+    expect(computeRenderedState(file, 'web', [b], ['a']).state).toBe('pending');
+  });
+
   it('does not count a held instance as removed', () => {
     const file = report({ services: { web: { address: digest(a), held: ['b'] } } });
     expect(computeRenderedState(file, 'web', [a])).toEqual({
