@@ -25,6 +25,7 @@ import {
 import type { CertificateSet, RoutedSite } from '../templates/sources/routes.ts';
 import { AddressGuard } from './address-guard.ts';
 import type { AddressStore } from './address-store.ts';
+import { AdmissionGate } from './admission-gate.ts';
 import { type HttpsOptions, SiteCertificates } from './https/site-certificates.ts';
 import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
@@ -70,6 +71,7 @@ export class RouteCatalog {
   readonly #source: InstanceSource;
   readonly #policy: RoutePolicy;
   readonly #memory: RouteMemory;
+  readonly #gate: AdmissionGate;
   readonly #probe: RouteProbe | undefined;
   /** Renders every template that uses routes again. */
   readonly notifyChange: () => void;
@@ -93,6 +95,7 @@ export class RouteCatalog {
     this.#policy = policy;
     this.notifyChange = onChange;
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
+    this.#gate = new AdmissionGate(log, onChange);
     this.#options = options;
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
     const onRouteProbe = (): void => {
@@ -146,6 +149,16 @@ export class RouteCatalog {
     await this.#guard?.load();
   }
 
+  /** The IDs of the service's usable instances that the last render left out. */
+  listDelayed(name: string): readonly string[] {
+    return this.#gate.listDelayed(name);
+  }
+
+  /** Set while recent reloads have used up the memory for the proxy's old workers. */
+  setOverloaded(isOverloaded: boolean): void {
+    this.#gate.setOverloaded(isOverloaded);
+  }
+
   invalidate(name: string): void {
     this.#claims.delete(name);
     this.#updateHolders(name);
@@ -156,9 +169,11 @@ export class RouteCatalog {
     for (const { service } of [...this.#taken, ...taken]) this.#claims.delete(service);
     this.#taken = taken;
     const names = this.#source.names();
-    const full = this.#buildTable(names.map((name) => this.#getClaims(name)));
+    const claims = new Map(names.map((name) => [name, this.#getClaims(name)]));
+    this.#gate.update(claims);
+    const full = this.#buildTable(claims);
     this.#memory.update(full.routes, this.#holders?.admitted);
-    const table = includeHeld ? full : this.#buildTable(names.map((name) => this.#collect(name, [])));
+    const table = includeHeld ? full : this.#buildTable(new Map(names.map((name) => [name, this.#collect(name, [])])));
     this.#summary = summarize(table);
     const { sites, problems } = arrangeSites(table, this.#policy, [...(this.certificateChoices?.keys() ?? [])]);
     this.#problemLog.update([...full.problems, ...problems]);
@@ -180,6 +195,7 @@ export class RouteCatalog {
   }
 
   async close(): Promise<void> {
+    await this.#gate.close();
     await this.#loading;
     await Promise.all([this.#memory.close(), this.#guard?.close(), this.https?.close(), this.#probe?.close()]);
   }
@@ -198,8 +214,8 @@ export class RouteCatalog {
     this.#holders.update(name, [...registered, ...this.#source.listHeld(name)]);
   }
 
-  #buildTable(claims: readonly ServiceClaims[]): RouteTable {
-    return buildRouteTable(claims, this.#policy, this.#memory.list());
+  #buildTable(claims: ReadonlyMap<string, ServiceClaims>): RouteTable {
+    return buildRouteTable(this.#gate.filter(claims), this.#policy, this.#memory.list());
   }
 
   #getClaims(name: string): ServiceClaims {

@@ -28,6 +28,8 @@ export class ServiceReader implements ServiceSource, RouteSource {
   readonly unusable = new Map<string, Set<string>>();
   /** IDs of the held instances returned to the render, keyed by service. Filters may exclude other held instances. */
   readonly held = new Map<string, Set<string>>();
+  /** IDs of the usable instances that the routes do not include yet, keyed by service. */
+  readonly delayed = new Map<string, Set<string>>();
   /** The names in {@link usedServices} whose instances were found under a case variant. */
   readonly caseVariantNames = new Set<string>();
   /** For each query of the current run, whether any instance matches its name, tags and attributes. */
@@ -150,6 +152,7 @@ export class ServiceReader implements ServiceSource, RouteSource {
     for (const [name, heldIds] of routes.services) {
       this.#open(name);
       for (const id of heldIds) addId(this.held, name, id);
+      for (const id of catalog.routes.listDelayed(name)) addId(this.delayed, name, id);
     }
     this.#routes = routes;
     return routes;

@@ -1,0 +1,98 @@
+/**
+ * Delays the instances that join a service's routes while reloads are harmful: while the service flaps, or while the
+ * proxy's old workers overload the host. Flapping is tracked per service, because a crashing instance can return with any
+ * ID and address. Nothing here delays a removal. The class has no clock and does no I/O.
+ */
+import type { Claim, RoutedInstance } from '../../model/routes/claims.ts';
+
+/** An instance that leaves sooner has flapped. A service's flaps are forgotten this long after the last one. */
+export const STABLE_MS = 60_000;
+/** How long a new instance must stay up, by the number of its service's recent flaps. */
+export const DELAYS_MS: readonly number[] = [0, 0, 0, 2_000, 4_000, 8_000, 16_000, 30_000];
+export const DELAY_MS_MAX = DELAYS_MS.at(-1)!;
+
+interface Member {
+  readonly id: string;
+  readonly sinceMs: number;
+  isAdmitted: boolean;
+}
+
+const toKey = ({ id, ip, port }: RoutedInstance): string => `${ip} ${port} ${id}`;
+const isDrained = ({ state }: RoutedInstance): boolean => state === 'draining' || state === 'maintenance';
+
+export class ServiceAdmission {
+  /** The usable instances, as of the last update. */
+  readonly #members = new Map<string, Member>();
+  #flaps = 0;
+  #lastFlapMs = Number.NEGATIVE_INFINITY;
+  #dueMs = Number.POSITIVE_INFINITY;
+
+  /** When {@link update} must next be called, even if nothing changes. */
+  get dueMs(): number {
+    return this.#dueMs;
+  }
+
+  get delayedIds(): string[] {
+    return [...this.#members.values()].flatMap(({ id, isAdmitted }) => (isAdmitted ? [] : id));
+  }
+
+  /** Whether there is nothing to remember. */
+  isIdle(nowMs: number): boolean {
+    return this.#members.size === 0 && nowMs - this.#lastFlapMs >= STABLE_MS;
+  }
+
+  /** `claims` are all of the service's. */
+  update(claims: readonly Claim[], isOverloaded: boolean, nowMs: number): void {
+    if (nowMs - this.#lastFlapMs >= STABLE_MS) this.#flaps = 0;
+    const usable = new Map(claims.flatMap((claim) => claim.usable).map((instance) => [toKey(instance), instance]));
+    const left = [...this.#members].filter(([key]) => !usable.has(key));
+    for (const [key] of left) this.#members.delete(key);
+    for (const [key, { id, held = false }] of usable)
+      if (!this.#members.has(key)) this.#members.set(key, { id, sinceMs: nowMs, isAdmitted: held });
+
+    const isDeploy = left.some(([, member]) => this.#isDeploy(member, claims, nowMs));
+    if (isDeploy) this.#flaps = 0;
+    else if (left.length > 0) [this.#flaps, this.#lastFlapMs] = [this.#flaps + 1, nowMs];
+
+    const flapDelayMs = DELAYS_MS[this.#flaps] ?? DELAY_MS_MAX;
+    const needed = new Set(claims.flatMap((claim) => (this.#isServed(claim) ? [] : claim.usable.map(toKey))));
+    const findDelayMs = (key: string): number => {
+      // The removal costs a reload anyway, and the service needs the capacity.
+      if (isDeploy) return 0;
+      if (needed.has(key)) return isOverloaded ? flapDelayMs : 0;
+      return isOverloaded ? DELAY_MS_MAX : flapDelayMs;
+    };
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    for (const [key, member] of this.#members) {
+      const dueMs = member.sinceMs + findDelayMs(key);
+      member.isAdmitted ||= dueMs <= nowMs;
+      if (!member.isAdmitted) this.#dueMs = Math.min(this.#dueMs, dueMs);
+    }
+  }
+
+  /** Returns the claims without the delayed instances. */
+  filter(claims: readonly Claim[]): readonly Claim[] {
+    if (this.#dueMs === Number.POSITIVE_INFINITY) return claims;
+    return claims.map((claim) => ({ ...claim, usable: claim.usable.filter((each) => this.#isAdmitted(each)) }));
+  }
+
+  /**
+   * Whether an instance has left as it does in a deploy: after a long life, in a drain, or replaced by younger instances.
+   * A flapping instance leaves an older one behind, or none.
+   */
+  #isDeploy({ id, sinceMs, isAdmitted }: Member, claims: readonly Claim[], nowMs: number): boolean {
+    if (!isAdmitted) return false;
+    if (nowMs - sinceMs >= STABLE_MS) return true;
+    if (claims.some(({ instances }) => instances.some((each) => each.id === id && isDrained(each)))) return true;
+    return this.#members.size > 0 && this.#members.values().every((other) => other.sinceMs >= sinceMs);
+  }
+
+  /** A held instance may be dead. */
+  #isServed({ usable }: Claim): boolean {
+    return usable.some((instance) => !instance.held && this.#isAdmitted(instance));
+  }
+
+  #isAdmitted(instance: RoutedInstance): boolean {
+    return this.#members.get(toKey(instance))?.isAdmitted ?? true;
+  }
+}
