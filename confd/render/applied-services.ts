@@ -38,8 +38,10 @@ function mergeAppliedLists(a: AppliedList | undefined, b: AppliedList): AppliedL
     const [first, second] = [a[layout] ?? b[layout], b[layout] ?? a[layout]];
     return first === second ? first : '';
   });
-  const merge = (field: 'held' | 'unusable'): string[] => [...new Set([...(a[field] ?? []), ...(b[field] ?? [])])];
-  return { address, json, held: merge('held'), unusable: merge('unusable') };
+  const merge = (field: 'held' | 'unusable' | 'delayed'): string[] => [
+    ...new Set([...(a[field] ?? []), ...(b[field] ?? [])]),
+  ];
+  return { address, json, held: merge('held'), unusable: merge('unusable'), delayed: merge('delayed') };
 }
 
 const markUnapplied = ({ address, json }: AppliedList): AppliedList => ({ address: address && '', json: json && '' });
@@ -80,7 +82,7 @@ export class AppliedServices {
     resource: TemplateResource,
     reads: RenderReads,
     used: ReadonlySet<string>,
-    received?: Pick<ServiceReader, 'unusable' | 'held'>,
+    received?: Pick<ServiceReader, 'unusable' | 'held' | 'delayed'>,
   ): ServiceLists {
     const lists = new Map<string, AppliedList>();
     const add = (name: string, list: AppliedList): void =>
@@ -89,7 +91,9 @@ export class AppliedServices {
     // A service with no instances appears in the report only if the template requests it by name.
     const others = used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [];
     for (const name of [...used, ...others.filter((other) => !used.has(other) && catalog!.hasInstances(other))]) {
-      const list = catalog?.isReady(name) ? this.#fromCatalog(catalog, name) : { address: '' };
+      const list = catalog?.isReady(name)
+        ? this.#fromCatalog(catalog, name, received?.delayed.get(name))
+        : { address: '' };
       const [held, unusable] = [received?.held.get(name), received?.unusable.get(name)];
       // Most lists are shared with the cache, because a render can use thousands.
       add(name, held || unusable ? { ...list, held: [...(held ?? [])], unusable: [...(unusable ?? [])] } : list);
@@ -162,15 +166,15 @@ export class AppliedServices {
     }
   }
 
-  #fromCatalog(catalog: ServiceCatalog, name: string): AppliedList {
+  #fromCatalog(catalog: ServiceCatalog, name: string, delayed?: ReadonlySet<string>): AppliedList {
     const read = (): AppliedList => {
-      const records = catalog.listRecords(name);
+      const records = catalog.listRecords(name).filter(({ instance }) => !delayed?.has(instance.id));
       const [address, json] = INSTANCE_LAYOUTS.map((layout) =>
         digestInstances(records.filter((record) => record.layout === layout).map(({ instance }) => instance)),
       );
       return { address, json };
     };
-    const list = this.#getOrLoad(name, 'catalog', read);
+    const list = delayed ? { ...read(), delayed: [...delayed] } : this.#getOrLoad(name, 'catalog', read);
     return catalog.hasDetails(name) ? list : { ...list, json: undefined };
   }
 
@@ -201,7 +205,7 @@ export function withUnapplied(applied: ServiceLists | undefined, current: Servic
   return new Map([...[...current].map(([name, list]) => [name, markUnapplied(list)] as const), ...(applied ?? [])]);
 }
 
-function limitIds({ address, json, held = [], unusable = [] }: AppliedList): AppliedList {
+function limitIds({ address, json, held = [], unusable = [], delayed = [] }: AppliedList): AppliedList {
   const limit = (ids: readonly string[]) =>
     ids.length === 0 ? undefined : ids.toSorted().slice(0, PUBLISHED_HELD_MAX);
   return {
@@ -210,5 +214,6 @@ function limitIds({ address, json, held = [], unusable = [] }: AppliedList): App
     held: limit(held),
     heldTruncated: held.length > PUBLISHED_HELD_MAX || undefined,
     unusable: limit(unusable),
+    delayed: limit(delayed),
   };
 }
