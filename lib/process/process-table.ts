@@ -1,5 +1,5 @@
 /** Reads Linux's process table from /proc. On other systems, the table is empty. */
-import { readdirSync, readlinkSync } from 'node:fs';
+import { existsSync, readdirSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { readFileOrEmpty } from '../files/read-file.ts';
@@ -13,6 +13,8 @@ export interface ProcessInfo {
   readonly foregroundGroup: number | undefined;
   /** In clock ticks since boot. Distinguishes processes that reuse a PID. */
   readonly startTime: number;
+  /** The number of page faults that needed no disk access. */
+  readonly minorFaults: number;
   /** The process has exited, and its parent has not reaped it yet. */
   readonly isZombie: boolean;
   /** Suspended by a signal. */
@@ -46,6 +48,7 @@ export function readProcess(pid: number): ProcessInfo | undefined {
     session: field(6),
     foregroundGroup: field(7) === 0 ? undefined : field(8),
     startTime: field(22),
+    minorFaults: field(10),
     // A process whose main thread has exited also has this state.
     isZombie: fields[0] === 'Z' && field(20) <= 1,
     isStopped: fields[0] === 'T',
@@ -56,6 +59,17 @@ export function readProcess(pid: number): ProcessInfo | undefined {
 export function listProcesses(): ProcessInfo[] {
   if (!hasProcessTable()) return [];
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) && readProcess(Number(name))) || []);
+}
+
+/** Lists the running children of a single-threaded process. Unlike {@link listProcesses}, it is cheap enough to poll. */
+export function listChildren(pid: number): ProcessInfo[] {
+  if (!hasProcessTable()) return [];
+  const path = `/proc/${pid}/task/${pid}/children`;
+  // A kernel can be built without this file.
+  const candidates = existsSync(path)
+    ? (readFileOrEmpty(path).match(/\d+/g) ?? []).flatMap((child) => readProcess(Number(child)) ?? [])
+    : listProcesses();
+  return candidates.filter(({ parent, isZombie }) => parent === pid && !isZombie);
 }
 
 export function isRunning({ pid, startTime }: ProcessInfo): boolean {

@@ -67,7 +67,7 @@ export function findMaster(worker: Worker): number | undefined {
   return parent !== undefined && isHaproxy(parent) ? parent : undefined;
 }
 
-function isHaproxy(pid: number): boolean {
+export function isHaproxy(pid: number): boolean {
   return readStatus(pid)('Name').startsWith('haproxy');
 }
 

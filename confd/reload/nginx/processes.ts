@@ -9,9 +9,9 @@ import {
   readStatus,
 } from '../../../lib/process/process-table.ts';
 
-const MASTER_TITLE = 'nginx: master process';
-const WORKER_TITLE = 'nginx: worker process';
-const RETIRING_WORKER_TITLE = 'nginx: worker process is shutting down';
+export const MASTER_TITLE = 'nginx: master process';
+export const WORKER_TITLE = 'nginx: worker process';
+export const RETIRING_WORKER_TITLE = 'nginx: worker process is shutting down';
 
 export interface Master {
   readonly pid: number;
