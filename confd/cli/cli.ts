@@ -14,6 +14,7 @@ import type { RendererHooks } from '../events.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import { SecretKeyFile } from '../keys/secret-key-file.ts';
 import { PROXY_STOP_SIGNALS, StandaloneProxy } from '../proxies/standalone.ts';
+import { OldWorkerKeeper } from '../reload/old-workers/keeper.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
@@ -80,6 +81,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
   const printError = io.complain ?? ((text: string) => void process.stderr.write(text));
   const children = new SupervisedChildren();
   const status = new StatusServer();
+  const oldWorkers = new OldWorkerKeeper();
   let proxy: StandaloneProxy | undefined;
   try {
     if (argv[0] === 'status') {
@@ -106,6 +108,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     }
     return await runSessions(await openSession(settings, limitMs, signal, io, true), argv, signal, io, {
       children,
+      oldWorkers,
       proxy,
       status,
     });
@@ -119,6 +122,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     return EXIT_FAILED;
   } finally {
     await status.close();
+    await oldWorkers.close();
     await children.stopOrphans();
     await proxy?.close();
   }
@@ -230,6 +234,7 @@ async function runSessions(
 /** These outlive a session. */
 interface Processes {
   children: SupervisedChildren;
+  oldWorkers: OldWorkerKeeper;
   proxy: StandaloneProxy | undefined;
   status: StatusServer;
 }
@@ -292,6 +297,8 @@ async function runSession(
   const mode = settings.watch ? 'watch' : 'poll';
   const renderer = createRenderer(session, io, monitor);
   const traffic = watchTraffic(renderer, session, monitor);
+  if (!settings.noop && !settings.syncOnly) session.oldWorkers.watch(renderer, session.log);
+  monitor?.watchOldWorkers(session.oldWorkers);
   try {
     await renderer.run({ mode, intervalMs: settings.intervalMs }, signal);
   } finally {

@@ -14,10 +14,12 @@ import { isLocalRequest } from '../../lib/http/peer.ts';
 import { createRouter, json, type Reply } from '../../lib/http/router.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
+import type { OldWorkerKeeper } from '../reload/old-workers/keeper.ts';
 import type { ResourceStatus } from '../render/renderer.ts';
 import type { SiteCertificateReport } from '../routes/https/site-certificates.ts';
 import type { TrafficMonitor } from '../traffic/traffic-monitor.ts';
 import { addCertificateMetrics } from './certificate-metrics.ts';
+import { addOldWorkerMetrics } from './old-worker-metrics.ts';
 import { Readiness } from './readiness.ts';
 import { parseListenFlag } from './settings.ts';
 import { hideMessages, type StatusReport } from './status-report.ts';
@@ -67,6 +69,7 @@ export class Monitor {
   #proxy: MonitoredProxy | undefined;
   #traffic: TrafficMonitor | undefined;
   #probePort: number | undefined;
+  #oldWorkers: OldWorkerKeeper | undefined;
   #hasProcessMetrics = false;
 
   constructor() {
@@ -148,6 +151,7 @@ export class Monitor {
     });
     addCertificateMetrics(this.registry, () => this.#renderer?.certificates);
     addTrafficMetrics(this.registry, () => this.#traffic);
+    addOldWorkerMetrics(this.registry, () => this.#oldWorkers);
     const revision = () => this.#buildReport().revision;
     new Gauge({
       ...metricOptions('revision', 'Latest store revision reflected in a rendered file.'),
@@ -171,6 +175,10 @@ export class Monitor {
 
   async close(): Promise<void> {
     await Promise.all([this.#readinessUpdate.close(), this.#readiness.close()]);
+  }
+
+  watchOldWorkers(keeper: OldWorkerKeeper): void {
+    this.#oldWorkers = keeper;
   }
 
   watchTraffic(traffic: TrafficMonitor): void {

@@ -13,6 +13,7 @@ import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { startOrphanReaper } from '../../lib/process/orphans.ts';
 import type { KeyOrigin, KeySource } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
+import type { KeptProxy } from '../reload/old-workers/keeper.ts';
 import { watchDirectories } from '../resources/conf-directory.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import type { SiteCertificateReport } from '../routes/https/site-certificates.ts';
@@ -23,6 +24,7 @@ import type { CountedProxy } from '../traffic/traffic-monitor.ts';
 import { ActiveResources, type GroupedResource } from './active-resources.ts';
 import { AppliedServices } from './applied-services.ts';
 import { ConcurrencyLimiter } from './concurrency-limiter.ts';
+import { listKeptProxies } from './kept-proxies.ts';
 import { KeyDiscovery } from './key-discovery.ts';
 import { DEFAULT_TIMING, type GroupSettings } from './reload-group.ts';
 import type { RendererOptions } from './renderer-options.ts';
@@ -215,6 +217,15 @@ export class Renderer {
   /** The proxies whose requests can be counted. */
   get proxies(): CountedProxy[] {
     return this.#resources.sets.flatMap((set) => set.proxies);
+  }
+
+  /** The proxies whose old workers are limited. */
+  get keptProxies(): KeptProxy[] {
+    return this.#resources.sets.flatMap(({ resource }) => listKeptProxies(resource, this.#catalog?.routes.table));
+  }
+
+  setOverloaded(isOverloaded: boolean): void {
+    this.#catalog?.routes.setOverloaded(isOverloaded);
   }
 
   get catalog(): ServiceCatalog | undefined {
