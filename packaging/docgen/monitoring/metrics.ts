@@ -22,6 +22,8 @@ export const METRIC_NOTES: Readonly<Record<string, string>> = {
   etcd_snap_db_fsync_duration_seconds: NEVER_RECORDED,
   etcd_snap_fsync_duration_seconds: NEVER_RECORDED,
   grpc_server_handling_seconds: 'Requires `--metrics extensive`.',
+  roster_confd_old_workers:
+    'See [old workers](route-proxies.md#old-workers). The gauges have no value while the renderer finds no nginx or HAProxy.',
   roster_confd_targets: 'The states are `in_sync`, `waiting`, `reload_pending` and `failed`.',
   roster_db_file_bytes: 'The file never shrinks, and excludes the write-ahead log.',
   roster_member_problem: 'These are the problems that `rosterctl doctor` reports.',
