@@ -26,17 +26,17 @@ export interface OldWorker {
   readonly writtenBytes: number;
 }
 
-export interface Generation<T> {
+export interface WorkerGeneration<T> {
   readonly workers: readonly T[];
   readonly bytes: number;
 }
 
-export interface Stop<T> extends Generation<T> {
+export interface GenerationStop<T> extends WorkerGeneration<T> {
   readonly reason: 'timeout' | 'memory';
 }
 
-export interface Plan<T> {
-  readonly stops: readonly Stop<T>[];
+export interface StopPlan<T> {
+  readonly stops: readonly GenerationStop<T>[];
   /** Whether the workers that are too young to be stopped leave no room in the budget for another deploy. */
   readonly isOverloaded: boolean;
 }
@@ -45,7 +45,7 @@ export const sumBytes = (items: readonly { bytes: number }[]): number =>
   items.reduce((sum, { bytes }) => sum + bytes, 0);
 
 /** Returns the oldest generation first. */
-export function groupGenerations<T extends OldWorker>(workers: readonly T[]): Generation<T>[] {
+export function groupGenerations<T extends OldWorker>(workers: readonly T[]): WorkerGeneration<T>[] {
   const groups: T[][] = [];
   for (const worker of workers.toSorted((a, b) => a.startMs - b.startMs)) {
     const last = groups.at(-1)?.at(-1);
@@ -65,11 +65,15 @@ function estimateBytes(workers: readonly OldWorker[]): number {
   return sumBytes(workers) - inherited.reduce((sum, bytes) => sum + bytes) + Math.max(...inherited);
 }
 
-export function planStops<T extends OldWorker>(workers: readonly T[], budgetBytes: number): Plan<T> {
+export function planStops<T extends OldWorker>(workers: readonly T[], budgetBytes: number): StopPlan<T> {
   const kept = new Set(groupGenerations(workers));
-  const stops: Stop<T>[] = [];
+  const stops: GenerationStop<T>[] = [];
   let bytes = sumBytes([...kept]);
-  const stopWhileAbove = (limit: number, reason: Stop<T>['reason'], mayStop: (worker: T) => boolean): void => {
+  const stopWhileAbove = (
+    limit: number,
+    reason: GenerationStop<T>['reason'],
+    mayStop: (worker: T) => boolean,
+  ): void => {
     for (const generation of kept) {
       if (bytes <= limit || !generation.workers.every(mayStop)) continue;
       kept.delete(generation);

@@ -3,7 +3,7 @@ import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import { readMemoryLimit } from '../../../lib/host/memory-limit.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import { isRunning, type ProcessInfo } from '../../../lib/process/process-table.ts';
-import { BUDGET_SHARE, groupGenerations, type OldWorker, planStops, type Stop, sumBytes } from './budget.ts';
+import { BUDGET_SHARE, type GenerationStop, groupGenerations, type OldWorker, planStops, sumBytes } from './budget.ts';
 import { findWorkers, measureWorker, type ProxyLocation, type Workers } from './processes.ts';
 
 const TICK_MS = 1_000;
@@ -142,7 +142,7 @@ export class OldWorkerKeeper {
     return record;
   }
 
-  #stop({ workers, bytes, reason }: Stop<Candidate>, log: Logger): void {
+  #stop({ workers, bytes, reason }: GenerationStop<Candidate>, log: Logger): void {
     const pids = workers.map(({ record }) => record.process.pid);
     const ageSeconds = Math.round(workers[0]!.ageMs / 1_000);
     log.warn({ pids, ageSeconds, bytes, budgetBytes: this.#usage?.budgetBytes }, STOP_MESSAGES[reason]);

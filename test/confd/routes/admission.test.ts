@@ -145,9 +145,9 @@ describe('an overloaded host', () => {
   });
 });
 
-it('never delays a removal, withdraws an instance, or leaves a route empty', () => {
+it('never delays a removal, withdraws an instance, or leaves a route empty', async () => {
   const step = fc.tuple(fc.constantFrom('a', 'b', 'c', 'd'), fc.constantFrom(0, 500, 5_000, DELAY_MS_MAX));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
       const service = new Service();
       const up = new Set<string>();

@@ -58,10 +58,10 @@ describe('planStops', () => {
     expect(planStops([worker(500, { graceMs: DAY_MS })], 60).isOverloaded).toBe(false);
   });
 
-  it('leaves only protected workers above each limit', () => {
+  it('leaves only protected workers above each limit', async () => {
     const fields = fc.record({ graceMs: fc.nat(300_000), bytes: fc.nat(100) });
     const workers = fc.uniqueArray(fc.tuple(fc.nat(300), fields), { selector: ([age]) => age });
-    fc.assert(
+    await fc.assert(
       fc.property(workers, fc.nat(500), (pairs, budgetBytes) => {
         const all = pairs.map(([age, rest]) => worker(age, rest));
         const stopped = planStops(all, budgetBytes).stops.flatMap((stop) => stop.workers);

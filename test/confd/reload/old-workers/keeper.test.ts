@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createServer, get, type IncomingMessage } from 'node:http';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { observeReload } from '../../../../confd/reload/confirmation.ts';
 import { GRACE_MS_MIN } from '../../../../confd/reload/old-workers/budget.ts';
 import { KILL_AFTER_MS, OldWorkerKeeper } from '../../../../confd/reload/old-workers/keeper.ts';
 import { findWorkers, type ProxyLocation } from '../../../../confd/reload/old-workers/processes.ts';
-import { observeReload } from '../../../../confd/reload/confirmation.ts';
 import { silentLogger } from '../../../../lib/log/log.ts';
 import { isRunning } from '../../../../lib/process/process-table.ts';
 import { requirePeers } from '../../../support/peers.ts';
@@ -123,7 +123,9 @@ http { access_log off; server { listen 127.0.0.1:${port}; location / { proxy_buf
     await retireWorker();
     const [worker] = (await findWorkers(location))!.old;
     process.kill(worker!.pid, 'SIGSTOP');
-    onTestFinished(() => void (isRunning(worker!) && process.kill(worker!.pid, 'SIGKILL')));
+    onTestFinished(() => {
+      if (isRunning(worker!)) process.kill(worker!.pid, 'SIGKILL');
+    });
     await checkAt(HOUR_MS);
     await checkAt(25 * HOUR_MS - 1);
     expect(keeper.stops.timeout).toBe(0);
