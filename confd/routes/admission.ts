@@ -10,6 +10,11 @@ export const STABLE_MS = 60_000;
 /** How long a new instance must stay up, by the number of its service's recent flaps. */
 export const DELAYS_MS: readonly number[] = [0, 0, 0, 2_000, 4_000, 8_000, 16_000, 30_000];
 export const DELAY_MS_MAX = DELAYS_MS.at(-1)!;
+/**
+ * Limit on the time between a flapping service's admissions while a route has no other instance. Making that instance prove
+ * itself instead would turn an occasional crash into a long outage.
+ */
+export const SOLE_INTERVAL_MS_MAX = 10_000;
 
 interface Member {
   readonly id: string;
@@ -25,6 +30,7 @@ export class ServiceAdmission {
   readonly #members = new Map<string, Member>();
   #flaps = 0;
   #lastFlapMs = Number.NEGATIVE_INFINITY;
+  #lastAdmissionMs = Number.NEGATIVE_INFINITY;
   #dueMs = Number.POSITIVE_INFINITY;
 
   /** When {@link update} must next be called, even if nothing changes. */
@@ -56,17 +62,20 @@ export class ServiceAdmission {
 
     const flapDelayMs = DELAYS_MS[this.#flaps] ?? DELAY_MS_MAX;
     const needed = new Set(claims.flatMap((claim) => (this.#isServed(claim) ? [] : claim.usable.map(toKey))));
-    const findDelayMs = (key: string): number => {
+    const soleDueMs = this.#lastAdmissionMs + Math.min(flapDelayMs, SOLE_INTERVAL_MS_MAX);
+    const findDueMs = (key: string, { sinceMs }: Member): number => {
       // The removal costs a reload anyway, and the service needs the capacity.
-      if (isDeploy) return 0;
-      if (needed.has(key)) return isOverloaded ? flapDelayMs : 0;
-      return isOverloaded ? DELAY_MS_MAX : flapDelayMs;
+      if (isDeploy) return nowMs;
+      if (needed.has(key)) return isOverloaded ? sinceMs + flapDelayMs : soleDueMs;
+      return sinceMs + (isOverloaded ? DELAY_MS_MAX : flapDelayMs);
     };
     this.#dueMs = Number.POSITIVE_INFINITY;
     for (const [key, member] of this.#members) {
-      const dueMs = member.sinceMs + findDelayMs(key);
-      member.isAdmitted ||= dueMs <= nowMs;
-      if (!member.isAdmitted) this.#dueMs = Math.min(this.#dueMs, dueMs);
+      if (member.isAdmitted) continue;
+      const dueMs = findDueMs(key, member);
+      member.isAdmitted = dueMs <= nowMs;
+      if (member.isAdmitted) this.#lastAdmissionMs = nowMs;
+      else this.#dueMs = Math.min(this.#dueMs, dueMs);
     }
   }
 

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DELAY_MS_MAX, ServiceAdmission, STABLE_MS } from '../../../confd/routes/admission.ts';
+import { DELAY_MS_MAX, ServiceAdmission, SOLE_INTERVAL_MS_MAX, STABLE_MS } from '../../../confd/routes/admission.ts';
 import { collectClaims, type RoutedInstance } from '../../../model/routes/claims.ts';
 import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
 
@@ -100,7 +100,16 @@ describe('a flapping service', () => {
   it('gets an instance at once for a route that has no other', () => {
     expect(flapping().start('b', { routes: ['a.com', 'a.com/new'] }).served).toEqual(['a', 'b']);
     expect(flapping().start('b').start('a', { held: true }).served).toEqual(['a', 'b']);
-    expect(new Service().crash(10).start('b').served).toEqual(['b']);
+  });
+
+  it('costs at most two reloads every ten seconds if its only instance crashes in a loop', () => {
+    const loopMs = 500 * 2_000;
+    expect(new Service().crash(500).reloads).toBeLessThanOrEqual(10 + (2 * loopMs) / SOLE_INTERVAL_MS_MAX);
+    expect(new Service().crash(50).start('b').wait(SOLE_INTERVAL_MS_MAX).served).toEqual(['b']);
+  });
+
+  it('gets its only instance back at once if that crashes less often', () => {
+    expect(new Service().crash(50, SOLE_INTERVAL_MS_MAX).start('b').served).toEqual(['b']);
   });
 
   it('keeps its capacity in a deploy', () => {
@@ -145,8 +154,11 @@ describe('an overloaded host', () => {
   });
 });
 
-it('never delays a removal, withdraws an instance, or leaves a route empty', async () => {
-  const step = fc.tuple(fc.constantFrom('a', 'b', 'c', 'd'), fc.constantFrom(0, 500, 5_000, DELAY_MS_MAX));
+it('never delays a removal, withdraws an instance, or leaves a route empty for long', async () => {
+  const step = fc.tuple(
+    fc.constantFrom('a', 'b', 'c', 'd'),
+    fc.constantFrom(0, 500, 5_000, SOLE_INTERVAL_MS_MAX, DELAY_MS_MAX),
+  );
   await fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
       const service = new Service();
@@ -160,8 +172,8 @@ it('never delays a removal, withdraws an instance, or leaves a route empty', asy
         }
         expect(service.served.filter((each) => !up.has(each))).toEqual([]);
         expect(service.served).toEqual(expect.arrayContaining(before.filter((each) => up.has(each))));
-        expect(service.served.length > 0).toBe(up.size > 0);
         service.wait(waitMs);
+        if (waitMs >= SOLE_INTERVAL_MS_MAX) expect(service.served.length > 0).toBe(up.size > 0);
         if (waitMs === DELAY_MS_MAX) expect(service.served).toEqual([...up].sort());
       }
     }),
