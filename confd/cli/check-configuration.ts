@@ -5,7 +5,8 @@
 
 import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { silentLogger, toErrorMessage } from '../../lib/log/log.ts';
-import { isProxyTarget, ProxyTemplate } from '../proxies/proxy-template.ts';
+import { isProxyTarget } from '../proxies/proxy-target.ts';
+import { ProxyTemplate } from '../proxies/proxy-template.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
 import { findRolloutConflict } from '../render/rollout-conflict.ts';
 import { loadResources, type ProxyFlag, resolveTemplateDir } from '../resources/conf-directory.ts';

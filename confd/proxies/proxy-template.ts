@@ -1,103 +1,56 @@
-/** Provides the template of a proxy's resource: the user's `routes.tmpl` if it exists, and otherwise the built-in one. */
-import { stat } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
-import { sleep } from '../../lib/async/wait.ts';
-import { readFileOrEmpty } from '../../lib/files/read-file.ts';
-import type { Logger } from '../../lib/log/log.ts';
+/** Keeps the current version of a proxy's template, and what its last render has found. */
+import { join } from 'node:path';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
-import { REPORTED_ITEMS_MAX, type RoutingReport, type UnservedHost } from '../../model/routing-report.ts';
+import { REPORTED_ITEMS_MAX, type RoutingReport } from '../../model/routing-report.ts';
 import type { Refusals } from '../routes/refusals.ts';
-import type { RouteCatalog } from '../routes/route-catalog.ts';
-import type { EngineSetting } from '../templates/engine-choice.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
-import { resolveCertificateFolder, writeCertificateFolder } from './caddy/certificate-folder.ts';
-import { matchReservedHosts } from './caddy/https-hosts.ts';
-import { findProgram } from './common/build.ts';
-import { describeChallenge } from './common/challenge.ts';
 import type { ProxyOptions } from './common/settings.ts';
-import { INCLUDE_DIR_NAME, TEMPLATE_NAME, type TemplateOptions } from './common/setup.ts';
-import { listIncludeNames } from './common/sites.ts';
-import { type CountsFile, chooseCountsFile } from './counts-file.ts';
-import { resolveLookupFile, writeLookupFile } from './haproxy/lookup-files.ts';
-import {
-  ALL_HOSTS,
-  GLOBAL,
-  hasIncludeFiles,
-  type Includes,
-  isAbsent,
-  NO_INCLUDES,
-  resolveInclude,
-} from './includes/include-files.ts';
-import { IncludeStore, REMOVAL_WAIT_MS } from './includes/include-store.ts';
-import { acceptAll, withoutFaults } from './options/apply-options.ts';
+import { CompanionFiles } from './companion-files.ts';
+import type { Includes } from './includes/include-files.ts';
+import { IncludeStore } from './includes/include-store.ts';
+import { InstalledProxy } from './installed-proxy.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
-import { inspectHost, PROXIES } from './proxies.ts';
+import { PROXIES } from './proxies.ts';
+import {
+  type ProxyTarget,
+  type ProxyTemplateSettings,
+  resolveIncludeDir,
+  runsChecks,
+  usesDefaultDir,
+} from './proxy-target.ts';
 import { checkCertificates, checkCombinations, checkIncludes } from './sample-check.ts';
-import { hasOtherSettings, isOutdated, recognizeCopy, UNMARKED_VERSION } from './template-copy.ts';
-import { buildTemplateData } from './template-data.ts';
-
-export interface ProxyTarget {
-  readonly src: string;
-  readonly dest: string;
-  readonly engine: EngineSetting | undefined;
-  /** Undefined if the resource has no proxy settings, and so no built-in template and no include files. */
-  readonly proxy?: ProxyOptions | undefined;
-  readonly countsFile?: string | undefined;
-}
-
-export interface ProxyTemplateSettings {
-  readonly log: Logger;
-  readonly stateDir?: string | undefined;
-  /** Set if nothing may be written. */
-  readonly noop: boolean;
-  /** Set if no checks may run. */
-  readonly syncOnly: boolean;
-  /** Set if the output is printed, so that it cannot refer to other generated files. */
-  readonly onOutput?: unknown;
-  readonly catalog?: { readonly routes: Pick<RouteCatalog, 'notifyChange' | 'https'> } | undefined;
-}
-
-/** A user's template gets the routes with options only if it reads these fields. */
-const OPTION_FIELDS = ['Options', 'Guards'];
-
-export const isProxyTarget = ({ src, proxy }: ProxyTarget): boolean =>
-  proxy !== undefined || basename(src) === TEMPLATE_NAME;
-
-const usesDefaultDir = ({ proxy }: ProxyTarget): boolean => proxy?.standalone?.defaultConfDir !== undefined;
-
-export const resolveIncludeDir = (src: string): string => join(dirname(src), INCLUDE_DIR_NAME);
+import {
+  describeIgnoredIncludes,
+  describeStaleSettings,
+  listBlockedHosts,
+  summarizeProblems,
+} from './template-problems.ts';
+import { BUILT_IN, detectFeatures, findTemplateSource } from './template-source.ts';
+import { type RenderedRoutes, renderVersion, type TemplateVersion } from './template-version.ts';
 
 export class ProxyTemplate {
   readonly #target: ProxyTarget;
   readonly #cache: TemplateCache;
   readonly #settings: ProxyTemplateSettings;
+  readonly #installed = new InstalledProxy();
+  readonly #files: CompanionFiles;
   readonly #store: IncludeStore;
   readonly #problemLog: ProblemLog<{ problem: string }>;
-  /** Valid until the proxy's program changes. */
-  #host: { readonly stamp: string; readonly options: TemplateOptions } | undefined;
-  #loaded: { base: CompiledTemplate; includes: Includes; template: CompiledTemplate } | undefined;
-  /** Undefined if no checks may run. */
-  #checker: CombinationChecker | undefined;
-  #refusals: Refusals | undefined;
-  #countsFile: CountsFile = { path: '' };
-  #hasOwnTemplate = false;
-  #appliesIncludes = true;
-  #hasStaleSettings = false;
-  #outdatedVersion: string | undefined;
-  #exportedDigest: string | undefined = '';
-  /** The hosts of the last render. */
-  #hosts: readonly string[] = [];
+  #source = BUILT_IN;
+  #current: (TemplateVersion & { readonly template: CompiledTemplate }) | undefined;
+  #rendered: RenderedRoutes | undefined;
 
   constructor(target: ProxyTarget, cache: TemplateCache, settings: ProxyTemplateSettings) {
-    const { log, stateDir, noop, syncOnly } = settings;
-    const isChecked = !noop && !syncOnly;
+    const { log, stateDir } = settings;
+    const isChecked = runsChecks(settings);
     this.#target = target;
     this.#cache = cache;
     this.#settings = settings;
+    this.#files = new CompanionFiles(target, settings);
     this.#problemLog = new ProblemLog(log, 'include file problem');
     this.#store = new IncludeStore(resolveIncludeDir(target.src), {
-      check: async (texts) => (isChecked ? checkIncludes(texts, this.#host!.options, target.dest) : undefined),
+      check: async (texts) => (isChecked ? checkIncludes(texts, this.#installed.options, target.dest) : undefined),
       statePath: isChecked && stateDir !== undefined ? join(stateDir, 'includes.json') : undefined,
       isOptional: usesDefaultDir(target),
       log,
@@ -106,39 +59,37 @@ export class ProxyTemplate {
 
   /** One sentence for each include file or setting that cannot be used. */
   get includeProblems(): string[] {
-    const stale = `${this.#target.src} was copied with other values of --trusted-proxies or --https-redirect, which still apply; write it again, or delete it`;
-    return [...(this.#hasStaleSettings ? [stale] : []), ...this.#store.problems];
-  }
-
-  /** Those of the last render. Undefined unless the template applies options. */
-  get refusals(): Refusals | undefined {
-    return this.#refusals;
-  }
-
-  /** Where the proxy logs requests for counting. Empty if it does not. */
-  get countsFile(): string {
-    return this.#countsFile.path;
-  }
-
-  /** Whether the last render has to be repeated after {@link checkOptions}. */
-  get lacksChecks(): boolean {
-    return this.#checker?.isIncomplete ?? false;
-  }
-
-  async checkOptions(): Promise<void> {
-    await this.#checker?.settle();
+    return [...(this.#source.hasStaleSettings ? [describeStaleSettings(this.#target)] : []), ...this.#store.problems];
   }
 
   /** Explains why the include files have no effect, if there are any. */
   get ignoredIncludes(): string | undefined {
-    const { src, proxy } = this.#target;
-    const directory = resolveIncludeDir(src);
-    if ((proxy !== undefined && this.#appliesIncludes) || !hasIncludeFiles(directory)) return undefined;
-    const cause =
-      proxy === undefined
-        ? 'the resource has no proxy settings; run roster init renderer --proxy'
-        : `${src} does not apply them; delete it to use the built-in template`;
-    return `the files in ${directory} are ignored, because ${cause}`;
+    const isApplied = this.#current?.features.appliesIncludes ?? this.#target.proxy !== undefined;
+    return isApplied ? undefined : describeIgnoredIncludes(this.#target);
+  }
+
+  /** Summarizes the problems that do not fail the target. */
+  get trouble(): string | undefined {
+    return summarizeProblems(this.#listProblems());
+  }
+
+  /** Those of the last render. Undefined unless the template applies options. */
+  get refusals(): Refusals | undefined {
+    return this.#rendered?.refusals;
+  }
+
+  /** Where the proxy logs requests for counting. Empty if it does not. */
+  get countsFile(): string {
+    return this.#current?.countsFile ?? '';
+  }
+
+  /** Whether the last render has to be repeated after {@link checkOptions}. */
+  get lacksChecks(): boolean {
+    return this.#current?.checker?.isIncomplete ?? false;
+  }
+
+  async checkOptions(): Promise<void> {
+    await this.#current?.checker?.settle();
   }
 
   /**
@@ -147,49 +98,40 @@ export class ProxyTemplate {
    */
   async load(isFailing = false): Promise<CompiledTemplate> {
     const { src, engine, proxy } = this.#target;
-    const hasCopy = !usesDefaultDir(this.#target) && (await this.#findOwnTemplate());
-    const text = hasCopy ? readFileOrEmpty(src) : '';
-    this.#noteVersion(text);
+    this.#source = await findTemplateSource(this.#target, this.#source, this.#settings.log);
     if (proxy === undefined) {
       this.#logProblems();
       return this.#cache.load(src, engine);
     }
-    // An unmarked copy does not configure the proxy's process, so `roster confd --proxy` cannot use it.
-    this.#hasOwnTemplate = hasCopy && !(proxy.standalone && this.#outdatedVersion === UNMARKED_VERSION);
-    this.#hasStaleSettings = this.#hasOwnTemplate && hasOtherSettings(text, proxy);
-    const options = await this.#inspectHost(proxy);
+    const options = await this.#installed.inspect(proxy);
     const includes = await this.#store.refresh(isFailing);
-    const builtIn = this.#hasOwnTemplate ? undefined : PROXIES[proxy.name].formatTemplate(options);
+    const builtIn = this.#source.isBuiltIn ? PROXIES[proxy.name].formatTemplate(options) : undefined;
     const base = await this.#cache.load(src, engine, builtIn);
-    this.#appliesIncludes = !this.#hasOwnTemplate || base.outline().fields.has('Includes');
-    const previousCountsFile = this.countsFile;
-    this.#chooseCountsFile(proxy, base);
-    if (base !== this.#loaded?.base || includes !== this.#loaded.includes || this.countsFile !== previousCountsFile) {
-      this.#checker = this.#createChecker(includes);
-      this.#loaded = { base, includes, template: this.#bind(base, includes, proxy) };
+    const features = detectFeatures(this.#source, base);
+    const countsFile = this.#files.chooseCountsFile(proxy, features.countsRequests);
+    if (base !== this.#current?.base || includes !== this.#current.includes || countsFile !== this.countsFile) {
+      const version = { base, features, includes, countsFile, checker: this.#createChecker(includes) };
+      this.#current = { ...version, template: this.#bind(version, proxy) };
+      this.#announce(version, proxy);
     }
-    this.#checker?.recheck(isFailing);
+    this.#current.checker?.recheck(isFailing);
     this.#logProblems();
-    return this.#loaded.template;
+    return this.#current.template;
   }
 
   /** Adds what is wrong with the template and the include files. */
   extendReport(report: RoutingReport): RoutingReport {
-    const version = this.#outdatedVersion;
+    const version = this.#source.outdatedVersion;
     const includeProblems = this.#listProblems().slice(0, REPORTED_ITEMS_MAX);
-    const blocked = this.#listBlockedHosts();
+    const blocked = this.#current?.features.appliesIncludes
+      ? listBlockedHosts(this.#target, this.#rendered?.sites ?? [], this.#current.includes)
+      : [];
     return {
       ...report,
       ...(blocked.length > 0 && { unserved: [...blocked, ...(report.unserved ?? [])] }),
       ...(includeProblems.length > 0 && { includeProblems }),
       ...(version !== undefined && { outdatedTemplate: { path: this.#target.src, version } }),
     };
-  }
-
-  /** Summarizes the problems of the include files. */
-  get trouble(): string | undefined {
-    const [first, ...others] = this.#listProblems();
-    return others.length === 0 ? first : `${first} (and ${others.length} more; see the log)`;
   }
 
   #listProblems(): string[] {
@@ -200,122 +142,39 @@ export class ProxyTemplate {
     this.#problemLog.update(this.#listProblems().map((problem) => ({ problem })));
   }
 
-  #listBlockedHosts(): UnservedHost[] {
-    const { blocked } = this.#loaded?.includes ?? NO_INCLUDES;
-    if (blocked.size === 0 || !this.#appliesIncludes) return [];
-    const explain = (name: string): string =>
-      `it answers 503, because ${resolveInclude(resolveIncludeDir(this.#target.src), name)} is unusable`;
-    const general = [GLOBAL, ALL_HOSTS].find((name) => blocked.has(name));
-    if (general !== undefined) return [{ reason: explain(general) }];
-    const hosts = this.#hosts.flatMap((host) => {
-      const name = listIncludeNames(host).find((each) => blocked.has(each));
-      return name === undefined ? [] : { host, reason: explain(name) };
-    });
-    return hosts.length <= REPORTED_ITEMS_MAX
-      ? hosts
-      : [{ reason: 'many hosts answer 503, because of unusable include files' }];
-  }
-
-  /** A file that cannot be examined counts as present, because it may contain authentication. */
-  async #findOwnTemplate(): Promise<boolean> {
-    const exists = async (): Promise<boolean> => !(await isAbsent(this.#target.src, this.#hasOwnTemplate));
-    if (await exists()) return true;
-    return this.#hasOwnTemplate && sleep(REMOVAL_WAIT_MS).then(exists);
-  }
-
-  #chooseCountsFile(proxy: ProxyOptions, template: CompiledTemplate): void {
-    const { log, noop, onOutput, catalog } = this.#settings;
-    // Without a catalog, the configuration is only being checked.
-    const isPreview = noop || Boolean(onOutput) || catalog === undefined;
-    const isSupported = !this.#hasOwnTemplate || template.outline().fields.has('CountsFile');
-    const { countsFile: configured } = this.#target;
-    // A template without the field may have the directives for a hand-written one.
-    const chosen = isSupported ? chooseCountsFile(proxy, configured, isPreview) : { path: configured ?? '' };
-    if (chosen.problem !== undefined && chosen.problem !== this.#countsFile.problem) {
-      const message = 'cannot count the requests, so failing instances go unnoticed; fix this, or set counts_file';
-      log.warn({ reason: chosen.problem }, message);
-    }
-    this.#countsFile = chosen;
-  }
-
-  #noteVersion(text: string): void {
-    const copy = recognizeCopy(text);
-    const version = copy !== undefined && isOutdated(copy) ? copy.version : undefined;
-    if (version !== undefined && version !== this.#outdatedVersion) {
-      const remedy = copy?.isEdited
-        ? `run roster init renderer --proxy, copy your edits to ${resolveIncludeDir(this.#target.src)}, and then delete the template`
-        : 'run roster init renderer --proxy to use the built-in template';
-      const message = `the template is an outdated copy, which lacks later fixes; ${remedy}`;
-      this.#settings.log.warn({ template: this.#target.src, copiedFrom: version }, message);
-    }
-    this.#outdatedVersion = version;
-  }
-
-  async #inspectHost(proxy: ProxyOptions): Promise<TemplateOptions> {
-    const stats = await stat(findProgram(proxy.name) ?? '').catch(() => undefined);
-    const stamp = `${stats?.ino}:${stats?.mtimeMs}`;
-    const isKnown = stamp === this.#host?.stamp && (stats === undefined || this.#host.options.build.details !== '');
-    if (!isKnown) this.#host = { stamp, options: await inspectHost(proxy) };
-    return this.#host!.options;
-  }
-
   #createChecker({ texts }: Includes): CombinationChecker | undefined {
-    const { noop, syncOnly, catalog } = this.#settings;
-    if (noop || syncOnly) return undefined;
+    if (!runsChecks(this.#settings)) return undefined;
     return new CombinationChecker({
-      check: (combinations) => checkCombinations(combinations, texts, this.#host!.options, this.#target.dest),
-      onChange: () => catalog?.routes.notifyChange(),
+      check: (combinations) => checkCombinations(combinations, texts, this.#installed.options, this.#target.dest),
+      onChange: () => this.#settings.catalog?.routes.notifyChange(),
     });
   }
 
-  #exportCertificates({ standalone }: ProxyOptions): string {
-    const { catalog, noop } = this.#settings;
-    const { summary, copies } = catalog?.routes.https?.store ?? {};
-    if (standalone !== undefined || copies === undefined) return summary?.directory ?? '';
-    const folder = resolveCertificateFolder(this.#target.dest);
-    if (!noop && summary?.digest !== this.#exportedDigest) writeCertificateFolder(folder, copies);
-    this.#exportedDigest = summary?.digest;
-    return summary === undefined ? '' : folder;
-  }
-
-  #bind(base: CompiledTemplate, includes: Includes, settings: ProxyOptions): CompiledTemplate {
-    const { dest } = this.#target;
-    const { noop, syncOnly, onOutput } = this.#settings;
-    const save = noop ? resolveLookupFile : writeLookupFile;
-    const saveTable = onOutput ? undefined : (text: string, extension: string) => save(dest, text, extension);
-    const appliesOptions = !this.#hasOwnTemplate || OPTION_FIELDS.every((name) => base.outline().fields.has(name));
-    const judge = appliesOptions
-      ? withoutFaults(PROXIES[settings.name], includes, this.#checker?.judge ?? acceptAll)
-      : undefined;
-    const { countsFile } = this;
-    const sources = { settings, includes, judge, standalone: settings.standalone, saveTable, countsFile };
-    const https = this.#settings.catalog?.routes.https;
-    https?.setProxy({
-      httpsPort: settings.httpsPort,
-      managesCertificates: settings.name === 'caddy',
-      answersChallenges: !this.#hasOwnTemplate || base.outline().fields.has('Challenge'),
-      // The sample says nothing about what a template of the user's accepts.
-      checkCertificates:
-        noop || syncOnly || this.#hasOwnTemplate
-          ? undefined
-          : (pems) => checkCertificates(pems, includes.texts, this.#host!.options, dest),
-    });
-    const exportCertificates = (): string => this.#exportCertificates(settings);
+  #bind(version: TemplateVersion, proxy: ProxyOptions): CompiledTemplate {
+    const context = { proxy, dest: this.#target.dest, settings: this.#settings, files: this.#files };
     const template: CompiledTemplate = {
-      ...base,
+      ...version.base,
       render: (keys, inputs) => {
-        const { routes } = inputs;
-        this.#hosts = routes?.sites().map(({ host }) => host) ?? [];
-        const isReserved = matchReservedHosts(https?.challenge?.domains ?? [], dest);
-        const challenge = https?.challenge && describeChallenge(https.challenge);
-        const { data, refusals } = routes
-          ? buildTemplateData({ ...sources, routes, challenge, exportCertificates, isReserved })
-          : {};
+        const { output, ...rendered } = renderVersion(version, context, keys, inputs);
         // An earlier version is rendered too, as the fallback.
-        if (template === this.#loaded?.template) this.#refusals = judge && refusals;
-        return base.render(keys, { ...inputs, proxy: data });
+        if (template === this.#current?.template) this.#rendered = rendered;
+        return output;
       },
     };
     return template;
+  }
+
+  /** Tells the certificate code what the proxy does with this version. */
+  #announce({ features, includes }: TemplateVersion, { name, httpsPort }: ProxyOptions): void {
+    this.#settings.catalog?.routes.https?.setProxy({
+      httpsPort,
+      managesCertificates: name === 'caddy',
+      answersChallenges: features.answersChallenges,
+      // The sample says nothing about what a template of the user's accepts.
+      checkCertificates:
+        runsChecks(this.#settings) && this.#source.isBuiltIn
+          ? (pems) => checkCertificates(pems, includes.texts, this.#installed.options, this.#target.dest)
+          : undefined,
+    });
   }
 }

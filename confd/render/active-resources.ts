@@ -7,7 +7,7 @@ import { isMountInternal } from '../../lib/files/settled.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { DependencyIndex } from '../keys/dependency-index.ts';
 import type { TreeChange } from '../keys/key-tree.ts';
-import { isProxyTarget, resolveIncludeDir } from '../proxies/proxy-template.ts';
+import { isProxyTarget, resolveIncludeDir } from '../proxies/proxy-target.ts';
 import { expandActionPlaceholders } from '../reload/reload-action.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { resolveTemplateDir } from '../resources/conf-directory.ts';
