@@ -13,7 +13,7 @@ import { GENERATED_MARK, RESOURCE_NAME, TEMPLATE_NAME } from '../../confd/proxie
 import { readProxySettings } from '../../confd/proxies/flags.ts';
 import { addInclude, MAIN_FILE } from '../../confd/proxies/nginx/main-file.ts';
 import { inspectHost, PROXIES } from '../../confd/proxies/proxies.ts';
-import { resolveIncludeDir } from '../../confd/proxies/proxy-template.ts';
+import { resolveIncludeDir } from '../../confd/proxies/proxy-target.ts';
 import { formatResource, replaceSettings } from '../../confd/proxies/resource-text.ts';
 import { formatCopy, readPorts, recognizeCopy } from '../../confd/proxies/template-copy.ts';
 import { parseResources, type Resource } from '../../confd/resources/template-resource.ts';
