@@ -52,6 +52,8 @@ export interface RoutingReport {
   readonly certificates?: CertificateReport | undefined;
   /** One sentence for each include file that is not in use as it is. Omitted if there is none. */
   readonly includeProblems?: readonly string[] | undefined;
+  /** One sentence for each file that cannot be saved in the state directory. Omitted if there is none. */
+  readonly stateProblems?: readonly string[] | undefined;
   /** Set if the template is a copy of the built-in template of the older `version`, which may be `unmarked`. */
   readonly outdatedTemplate?: { readonly path: string; readonly version: string } | undefined;
 }
@@ -59,7 +61,7 @@ export interface RoutingReport {
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
   const { policy, retained, held, taken = [], unserved = [], refused } = value;
-  const { certificateProblems, certificates, includeProblems = [], outdatedTemplate } = value;
+  const { certificateProblems, certificates, includeProblems = [], stateProblems = [], outdatedTemplate } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);
   return (
@@ -79,6 +81,7 @@ export function isRoutingReport(value: unknown): value is RoutingReport {
     isStringList(certificateProblems) &&
     (certificates === undefined || isCertificateReport(certificates)) &&
     isStringList(includeProblems) &&
+    isStringList(stateProblems) &&
     (outdatedTemplate === undefined ||
       (isObject(outdatedTemplate) && [outdatedTemplate.path, outdatedTemplate.version].every(isString)))
   );

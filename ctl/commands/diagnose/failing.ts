@@ -60,7 +60,8 @@ interface Issue {
     | 'route'
     | 'traffic'
     | 'certificate'
-    | 'include';
+    | 'include'
+    | 'state';
   readonly name: string;
   readonly id?: string;
   /** The service that declares a route. */
@@ -219,6 +220,7 @@ function findProxyIssues({ records }: FleetView): Issue[] {
     const issues: Issue[] = [
       { kind: 'certificate', ...subject, reasons: routing.certificateProblems },
       { kind: 'include', ...subject, reasons: routing.includeProblems ?? [] },
+      { kind: 'state', ...subject, reasons: routing.stateProblems ?? [] },
     ];
     return issues.filter(({ reasons }) => reasons.length > 0);
   });
@@ -300,6 +302,7 @@ function describeSubject({ kind, name, id, host, address, prefix, service }: Iss
     return `requests for ${quote(name)} to ${service}${id === undefined ? '' : `/${id}`} on ${host}`;
   if (kind === 'certificate')
     return service === undefined ? `certificates for ${name} on ${host}` : `certificate for ${name} of ${service}`;
+  if (kind === 'state') return `saved state of the load balancer on ${host}`;
   if (kind === 'include') return `include files for ${name} on ${host}`;
   if (kind === 'configuration') return `configuration ${name} on ${host}`;
   if (kind === 'node') return `node ${name}`;
