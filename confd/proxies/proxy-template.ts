@@ -2,15 +2,18 @@
 import { join } from 'node:path';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { REPORTED_ITEMS_MAX, type RoutingReport } from '../../model/routing-report.ts';
-import type { Refusals } from '../routes/refusals.ts';
+import { type Refusals, toRefusedRoutes } from '../routes/refusals.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ProxyOptions } from './common/settings.ts';
+import { findBlocker } from './common/sites.ts';
 import { CompanionFiles } from './companion-files.ts';
-import type { Includes } from './includes/include-files.ts';
-import { IncludeStore } from './includes/include-store.ts';
+import { HistoryFile } from './includes/history-file.ts';
+import { type Includes, NO_INCLUDES } from './includes/include-files.ts';
+import { type IncludeChecks, IncludeStore } from './includes/include-store.ts';
 import { InstalledProxy } from './installed-proxy.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
+import { listUsedCombinations } from './options/used-combinations.ts';
 import { PROXIES } from './proxies.ts';
 import {
   type ProxyTarget,
@@ -19,13 +22,14 @@ import {
   runsChecks,
   usesDefaultDir,
 } from './proxy-target.ts';
-import { checkCertificates, checkCombinations, checkIncludes } from './sample-check.ts';
 import {
-  describeIgnoredIncludes,
-  describeStaleSettings,
-  listBlockedHosts,
-  summarizeProblems,
-} from './template-problems.ts';
+  checkCertificates,
+  checkCombinations,
+  checkIncludes,
+  checkUses,
+  findIgnoredDirectives,
+} from './sample-check.ts';
+import { describeIgnoredIncludes, describeStaleSettings, listBlocked, summarizeProblems } from './template-problems.ts';
 import { BUILT_IN, detectFeatures, findTemplateSource } from './template-source.ts';
 import { type RenderedRoutes, renderVersion, type TemplateVersion } from './template-version.ts';
 
@@ -35,8 +39,10 @@ export class ProxyTemplate {
   readonly #settings: ProxyTemplateSettings;
   readonly #installed = new InstalledProxy();
   readonly #files: CompanionFiles;
+  readonly #historyFile: HistoryFile | undefined;
   readonly #store: IncludeStore;
   readonly #problemLog: ProblemLog<{ problem: string }>;
+  readonly #stateLog: ProblemLog<{ problem: string }>;
   #source = BUILT_IN;
   #current: (TemplateVersion & { readonly template: CompiledTemplate }) | undefined;
   #rendered: RenderedRoutes | undefined;
@@ -49,9 +55,14 @@ export class ProxyTemplate {
     this.#settings = settings;
     this.#files = new CompanionFiles(target, settings);
     this.#problemLog = new ProblemLog(log, 'include file problem');
+    this.#stateLog = new ProblemLog(log, 'cannot save the state of the load balancer');
+    this.#historyFile =
+      isChecked && stateDir !== undefined
+        ? new HistoryFile(join(stateDir, 'includes.json'), this.#reportState)
+        : undefined;
     this.#store = new IncludeStore(resolveIncludeDir(target.src), {
-      check: async (texts) => (isChecked ? checkIncludes(texts, this.#installed.options, target.dest) : undefined),
-      statePath: isChecked && stateDir !== undefined ? join(stateDir, 'includes.json') : undefined,
+      checks: isChecked ? this.#createIncludeChecks() : undefined,
+      file: this.#historyFile,
       isOptional: usesDefaultDir(target),
       log,
     });
@@ -70,7 +81,7 @@ export class ProxyTemplate {
 
   /** Summarizes the problems that do not fail the target. */
   get trouble(): string | undefined {
-    return summarizeProblems(this.#listProblems());
+    return summarizeProblems([...this.#listProblems(), ...this.#listStateProblems()]);
   }
 
   /** Those of the last render. Undefined unless the template applies options. */
@@ -119,16 +130,29 @@ export class ProxyTemplate {
     return this.#current.template;
   }
 
-  /** Adds what is wrong with the template and the include files. */
+  /** Called after a render that had all its inputs. */
+  noteCompleteRender(): void {
+    if (this.#current === undefined || this.#rendered === undefined) return;
+    const { includes } = this.#current;
+    const { sites, refusals } = this.#rendered;
+    void this.#store.noteRoutes(
+      sites,
+      (host, route) => refusals?.has(route.name) || findBlocker(includes, host, route) !== undefined,
+    );
+  }
+
+  /** Adds what is wrong with the template, the include files and the saved state. */
   extendReport(report: RoutingReport): RoutingReport {
     const version = this.#source.outdatedVersion;
     const includeProblems = this.#listProblems().slice(0, REPORTED_ITEMS_MAX);
-    const blocked = this.#current?.features.appliesIncludes
-      ? listBlockedHosts(this.#target, this.#rendered?.sites ?? [], this.#current.includes)
-      : [];
+    const stateProblems = this.#listStateProblems();
+    const includes = this.#current?.features.appliesIncludes ? this.#current.includes : NO_INCLUDES;
+    const { hosts, routes } = listBlocked(this.#target, this.#rendered?.sites ?? [], includes);
     return {
       ...report,
-      ...(blocked.length > 0 && { unserved: [...blocked, ...(report.unserved ?? [])] }),
+      ...(hosts.length > 0 && { unserved: [...hosts, ...(report.unserved ?? [])] }),
+      ...(routes.size > 0 && { refused: toRefusedRoutes(new Map([...(this.refusals ?? []), ...routes])) }),
+      ...(stateProblems.length > 0 && { stateProblems }),
       ...(includeProblems.length > 0 && { includeProblems }),
       ...(version !== undefined && { outdatedTemplate: { path: this.#target.src, version } }),
     };
@@ -138,14 +162,36 @@ export class ProxyTemplate {
     return [this.ignoredIncludes ?? [], this.includeProblems].flat();
   }
 
+  #listStateProblems(): string[] {
+    return [this.#historyFile?.problem].filter((problem) => problem !== undefined);
+  }
+
+  readonly #reportState = (): void => {
+    this.#stateLog.update(this.#listStateProblems().map((problem) => ({ problem })));
+    this.#settings.catalog?.routes.notifyChange();
+  };
+
   #logProblems(): void {
     this.#problemLog.update(this.#listProblems().map((problem) => ({ problem })));
+  }
+
+  #createIncludeChecks(): IncludeChecks {
+    const { src, dest } = this.#target;
+    return {
+      check: (texts) => checkIncludes(texts, this.#installed.options, dest),
+      checkUses: (texts, history) => checkUses(texts, history, this.#installed.options, dest),
+      listIgnored: async (texts) =>
+        (await findIgnoredDirectives(texts, this.#installed.options, dest)).map(
+          (warning) => `${resolveIncludeDir(src)}/${warning}; the rest of the file is in use`,
+        ),
+    };
   }
 
   #createChecker({ texts }: Includes): CombinationChecker | undefined {
     if (!runsChecks(this.#settings)) return undefined;
     return new CombinationChecker({
       check: (combinations) => checkCombinations(combinations, texts, this.#installed.options, this.#target.dest),
+      served: listUsedCombinations(texts, this.#store.history),
       onChange: () => this.#settings.catalog?.routes.notifyChange(),
     });
   }

@@ -2,7 +2,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { describeCommandFailure, runCommand } from '../../lib/process/command.ts';
+import { type CommandResult, describeCommandFailure, runCommand } from '../../lib/process/command.ts';
 import { groupBy } from '../../model/grouping.ts';
 import { NO_OPTIONS } from '../../model/routes/options.ts';
 import { formatRouteKey, isWildcard } from '../../model/routes/route.ts';
@@ -10,8 +10,11 @@ import { formatUpstreamName } from '../../model/routes/upstream.ts';
 import type { RoutedSite, SiteRoute } from '../templates/sources/routes.ts';
 import { renderBuiltIn } from './built-in.ts';
 import type { TemplateOptions } from './common/setup.ts';
+import { listIgnoredDirectives } from './haproxy/ignored-directives.ts';
 import { type IncludeTexts, isSnippetKey, resolveInclude } from './includes/include-files.ts';
-import type { Combination } from './options/apply-options.ts';
+import type { IncludeHistory } from './includes/include-history.ts';
+import { acceptAll, type Combination, withoutFaults } from './options/apply-options.ts';
+import { listUsedCombinations } from './options/used-combinations.ts';
 import { PROXIES } from './proxies.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;
@@ -19,6 +22,7 @@ const COMPLAINT_CHARS_MAX = 500;
 
 /** Names every nested handler before the cause. */
 const CADDY_MODULE_CHAIN = /^loading .*position \d+: loading module '[^']*': provision [\w.]+: /;
+const GENERATED_PART = 'the generated configuration';
 const SAMPLE_HOST = 'sample.invalid';
 
 /** The site has a root route, and another one for each item of `options`. */
@@ -43,15 +47,18 @@ function createSite(host: string, options: readonly SiteRoute['options'][]): Rou
   return { host, pattern, exact, certificate: '', digest: '0', routesDigest: '0', routes };
 }
 
-function checkSites(
-  sites: readonly RoutedSite[],
-  texts: IncludeTexts,
-  options: TemplateOptions,
-  dest: string,
-): Promise<string | undefined> {
-  const render = (runDir: string): string =>
+const renderSites =
+  (sites: readonly RoutedSite[], texts: IncludeTexts, options: TemplateOptions) =>
+  (runDir: string): string =>
     renderBuiltIn(options, sites, { texts, blocked: new Set() }, options.standalone && { runDir });
-  return checkSample(render, options, dest, texts);
+
+/** Each file is used twice, so that a directive that cannot be repeated fails here too. The last site matches every host. */
+function createIncludeSites(texts: IncludeTexts): RoutedSite[] {
+  const snippets = [...texts.keys()].filter(isSnippetKey).map((key) => ({ ...NO_OPTIONS, snippets: [basename(key)] }));
+  return [
+    ...['a', 'b'].map((label) => createSite(`${label}.${SAMPLE_HOST}`, [false, ...snippets])),
+    createSite('', [false]),
+  ];
 }
 
 /** Resolves with the proxy's complaint, if it has one. Rejects if the proxy reaches no verdict. */
@@ -60,13 +67,37 @@ export async function checkIncludes(
   options: TemplateOptions,
   dest: string,
 ): Promise<string | undefined> {
-  const snippets = [...texts.keys()].filter(isSnippetKey).map((key) => ({ ...NO_OPTIONS, snippets: [basename(key)] }));
-  // Each file is used twice, so that a directive that cannot be repeated fails here too. The last site matches every host.
-  const sites = [
-    ...['a', 'b'].map((label) => createSite(`${label}.${SAMPLE_HOST}`, [false, ...snippets])),
-    createSite('', [false]),
-  ];
-  return PROXIES[options.name].findIncludeFault?.(texts) ?? checkSites(sites, texts, options, dest);
+  const render = renderSites(createIncludeSites(texts), texts, options);
+  return PROXIES[options.name].findIncludeFault?.(texts) ?? checkSample(render, options, dest, texts);
+}
+
+/** Resolves with the directives in `texts` that the proxy says it ignores, each as `FILE:LINE: REASON`. */
+export async function findIgnoredDirectives(
+  texts: IncludeTexts,
+  options: TemplateOptions,
+  dest: string,
+): Promise<string[]> {
+  if (options.name !== 'haproxy' || texts.size === 0) return [];
+  const { result, sample, text } = await runSample(
+    renderSites(createIncludeSites(texts), texts, options),
+    options,
+    dest,
+  );
+  const located = listIgnoredDirectives(result.output).map((warning) => locate(warning, sample, text, texts));
+  return [...new Set(located)].filter((warning) => !warning.startsWith(GENERATED_PART));
+}
+
+/** Like {@link checkIncludes}, for the served routes in `history`. `texts` have passed that check. */
+export async function checkUses(
+  texts: IncludeTexts,
+  history: IncludeHistory,
+  options: TemplateOptions,
+  dest: string,
+): Promise<string | undefined> {
+  const combinations = listUsedCombinations(texts, history);
+  if (combinations.length === 0) return undefined;
+  const [fault] = withoutFaults(PROXIES[options.name], { texts }, acceptAll)(combinations).values();
+  return fault ?? checkCombinations(combinations, texts, options, dest);
 }
 
 /** Like {@link checkIncludes}, for routes with these combinations. `texts` have passed that check. */
@@ -83,7 +114,7 @@ export async function checkCombinations(
       own.map((each) => each.options),
     ),
   );
-  const complaint = await checkSites(sites, texts, options, dest);
+  const complaint = await checkSample(renderSites(sites, texts, options), options, dest, texts);
   return complaint && `${PROXIES[options.name].label} rejects its options: ${complaint}`;
 }
 
@@ -120,6 +151,16 @@ export async function checkSample(
   dest: string,
   texts: IncludeTexts = new Map(),
 ): Promise<string | undefined> {
+  const { result, sample, text } = await runSample(render, options, dest);
+  return result.ok ? undefined : locate(findComplaint(result.output), sample, text, texts) || result.outcome;
+}
+
+/** Rejects if the proxy reaches no verdict. */
+async function runSample(
+  render: (directory: string) => string,
+  options: TemplateOptions,
+  dest: string,
+): Promise<{ result: CommandResult; sample: string; text: string }> {
   const directory = await mkdtemp(join(tmpdir(), 'roster-check-'));
   const sample = join(directory, 'sample.conf');
   const created = [directory];
@@ -130,9 +171,9 @@ export async function checkSample(
     for (const [path, content] of Object.entries({ ...files, [sample]: text }))
       await writeFile(path, content, { mode: 0o600 });
     const result = await runCommand(command, CHECK_TIMEOUT_MS);
-    if (result.ok) return undefined;
-    if (!result.outcome.startsWith('exit status')) throw new Error(describeCommandFailure(options.name, result));
-    return locate(findComplaint(result.output), sample, text, texts) || result.outcome;
+    if (!result.ok && !result.outcome.startsWith('exit status'))
+      throw new Error(describeCommandFailure(options.name, result));
+    return { result, sample, text };
   } finally {
     for (const path of created) await rm(path, { recursive: true, force: true });
   }
@@ -159,7 +200,7 @@ function locate(complaint: string, sample: string, text: string, texts: IncludeT
       );
       if (at !== -1) return `${resolveInclude('', name)}:${at + 1}`;
     }
-    return 'the generated configuration';
+    return GENERATED_PART;
   };
   const [start, ...rest] = complaint.split(sample);
   const replace = (part: string): string => part.replace(/^(?::(\d+))?/, (_, line = 0) => describe(Number(line)));

@@ -268,7 +268,9 @@ export class TemplateTargets implements KeyReader {
       if (run.reads !== undefined) index.set(unit, run.reads);
       this.#warnOutOfScopeReads(run.outside);
       this.#warnEncrypted(run.sealedKey);
-      if (run.usesRoutes && !this.lacksChecks) this.#logRefusals();
+      if (!run.usesRoutes || this.lacksChecks) continue;
+      this.#logRefusals();
+      if (!run.lacksNames && !run.isBroken) this.#proxyTemplate?.noteCompleteRender();
     }
   }
 

@@ -33,20 +33,30 @@ export type ProxySite<Route extends SiteRoute = SiteRoute> = Omit<RoutedSite, 'r
 /** The names of a host's own includes. That of a wildcard applies to every host that the wildcard matches. */
 export const listIncludeNames = (host: string): string[] => (host === '' ? [] : [...new Set([toWildcard(host), host])]);
 
-/** Returns the sites in matching order. Hosts with their own include file get their own site. */
-export function applyIncludes(sites: readonly RoutedSite[], { texts, blocked }: Includes): ProxySite[] {
-  const named = [...texts.keys(), ...blocked].filter(
-    (name) => name !== GLOBAL && name !== ALL_HOSTS && !isSnippetKey(name),
+/** Picks the includes that belong to a host or a wildcard. */
+export const listHostIncludes = (names: Iterable<string>): string[] =>
+  [...names].filter((name) => name !== GLOBAL && name !== ALL_HOSTS && !isSnippetKey(name));
+
+/** Returns the unusable include because of which the route answers 503 on this host, if there is one. */
+export function findBlocker({ blocked, spares }: Includes, host: string, route: SiteRoute): string | undefined {
+  if (blocked.size === 0) return undefined;
+  return [GLOBAL, ALL_HOSTS, ...listIncludeNames(host)].find(
+    (name) => blocked.has(name) && !spares?.(name, route.name),
   );
+}
+
+/** Returns the sites in matching order. Hosts with their own include file get their own site. */
+export function applyIncludes(sites: readonly RoutedSite[], files: Includes): ProxySite[] {
+  const { texts, blocked } = files;
+  const named = listHostIncludes([...texts.keys(), ...blocked]);
   return addSites(sites, named).map((site, index) => {
     const own = named.length === 0 ? [] : listIncludeNames(site.host);
-    const isBlocked = [GLOBAL, ALL_HOSTS, ...own].some((name) => blocked.has(name));
     const hasOwnInclude = own.some((name) => texts.has(name) || blocked.has(name));
     const routes = dropShadowed(site.routes).map((route) => {
       // HAProxy applies include files in backends, so this site cannot share another site's.
       const isCopied = route.inherited && hasOwnInclude;
       const copy = isCopied ? { ...route, inherited: false, upstream: formatCopyName(route, site) } : route;
-      return isBlocked ? withoutServers(copy) : copy;
+      return findBlocker(files, site.host, route) === undefined ? copy : withoutServers(copy);
     });
     const includes = [ALL_HOSTS, ...own].flatMap((name) => texts.get(name) ?? []);
     // Spreading the site would take several times as long.

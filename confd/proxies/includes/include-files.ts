@@ -18,6 +18,8 @@ export const toSnippetKey = (snippet: string): string => `${SNIPPET_DIR_NAME}/${
 export const isSnippetKey = (name: string): boolean => name.startsWith(toSnippetKey(''));
 
 export const INCLUDE_FILES_MAX = 1_000;
+/** A directory with more entries counts as unreadable. */
+export const LISTED_FILES_MAX = 10_000;
 export const INCLUDE_BYTES_MAX = 64 * 1024;
 
 const EMPTY_SNIPPET = 'the file is empty; a snippet that does nothing needs a comment';
@@ -30,8 +32,10 @@ export type IncludeTexts = ReadonlyMap<string, string>;
 
 export interface Includes {
   readonly texts: IncludeTexts;
-  /** The includes without a usable version. Their hosts must not be served. */
+  /** The includes without a usable version. Their hosts must not be served, apart from the routes that they spare. */
   readonly blocked: ReadonlySet<string>;
+  /** Whether the route was being served before the blocked include first appeared. */
+  readonly spares?: (name: string, route: string) => boolean;
 }
 
 export const NO_INCLUDES: Includes = { texts: new Map(), blocked: new Set() };
@@ -66,17 +70,25 @@ export async function isAbsent(path: string, wasUsed: boolean): Promise<boolean>
   return isMissing && (!wasUsed || existsSync(dirname(path)));
 }
 
-/** Rejects unless the directory can be listed in full, or {@link isAbsent}. */
-export async function readIncludeFiles(directory: string, wasUsed: boolean): Promise<IncludeFiles> {
+/** Rejects unless the directory can be listed in full, or {@link isAbsent}. No new file displaces one that is `inUse`. */
+export async function readIncludeFiles(
+  directory: string,
+  wasUsed: boolean,
+  inUse: IncludeTexts,
+): Promise<IncludeFiles> {
   const top = await listFiles(directory, wasUsed);
   const snippets = top.includes(SNIPPET_DIR_NAME) ? await listFiles(join(directory, SNIPPET_DIR_NAME), wasUsed) : [];
   const files = [...top.filter((file) => file !== SNIPPET_DIR_NAME), ...snippets.map(toSnippetKey)];
-  if (files.length > INCLUDE_FILES_MAX) throw new Error(`${directory} is limited to ${INCLUDE_FILES_MAX} files`);
+  if (files.length > LISTED_FILES_MAX) throw new Error(`${directory} is limited to ${INCLUDE_FILES_MAX} files`);
+  const names = new Set(files.flatMap((file) => parseName(file) ?? []));
+  const preferred = [...inUse.keys(), GLOBAL, ALL_HOSTS].filter((name) => names.has(name));
+  const excess = new Set([...new Set([...preferred, ...names])].slice(INCLUDE_FILES_MAX));
   const [texts, errors, skipped] = [new Map<string, string>(), new Map<string, string>(), [] as string[]];
   for (const file of files) {
     const name = parseName(file);
     const path = join(directory, file);
     if (name === undefined) skipped.push(`${path} is ignored; name it ${describeNames(file)}`);
+    else if (excess.has(name)) errors.set(name, `the directory is limited to ${INCLUDE_FILES_MAX} files`);
     else if (texts.delete(name) || errors.has(name))
       errors.set(name, `${file} and another file name the same ${isSnippetKey(name) ? 'snippet' : 'host'}`);
     else {

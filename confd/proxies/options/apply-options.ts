@@ -8,7 +8,7 @@ import type { SiteRoute, SiteRouteOptions } from '../../templates/sources/routes
 import { type ProxyOptions, UNVERIFIED_CA } from '../common/settings.ts';
 import { type ProxyDefinition, toSeconds } from '../common/setup.ts';
 import { type AppliedOptions, listIncludeNames, type ProxyRoute, type ProxySite } from '../common/sites.ts';
-import { ALL_HOSTS, GLOBAL, type Includes, toSnippetKey } from '../includes/include-files.ts';
+import { ALL_HOSTS, GLOBAL, type Includes, type IncludeTexts, toSnippetKey } from '../includes/include-files.ts';
 
 /** Bounds the time that the checks take. */
 export const COMBINATIONS_MAX = 1_000;
@@ -34,7 +34,7 @@ export const acceptAll: Judge = () => new Map();
  */
 export function withoutFaults(
   { findOptionFault }: Pick<ProxyDefinition, 'findOptionFault'>,
-  { texts }: Includes,
+  { texts }: Pick<Includes, 'texts'>,
   next: Judge,
 ): Judge {
   return (combinations) => {
@@ -108,17 +108,21 @@ function findMissingPart(
   return `routes.d/${missing}.conf ${blocked.has(missing) ? 'is unusable; see rosterctl failing' : 'does not exist'}`;
 }
 
+export function toCombination(options: SiteRouteOptions, siteHost: string, texts: IncludeTexts): Combination {
+  const host = listIncludeNames(siteHost).findLast((name) => texts.has(name));
+  // Every timeout is equally valid.
+  const normalized = { ...options, timeoutMs: Math.min(options.timeoutMs, 1_000) };
+  return { key: `${host ?? ''}${formatOptions(normalized)}`, options: normalized, host };
+}
+
 function describeUse(
   options: SiteRouteOptions,
   site: ProxySite,
   { texts }: Includes,
 ): Pick<Use, 'combination' | 'bytes'> {
-  const host = listIncludeNames(site.host).findLast((name) => texts.has(name));
-  // Every timeout is equally valid.
-  const normalized = { ...options, timeoutMs: Math.min(options.timeoutMs, 1_000) };
   const repeated = [...options.snippets.map((name) => texts.get(toSnippetKey(name))!), ...site.includes];
   return {
-    combination: { key: `${host ?? ''}${formatOptions(normalized)}`, options: normalized, host },
+    combination: toCombination(options, site.host, texts),
     bytes: repeated.reduce((sum, text) => sum + Buffer.byteLength(text), 0),
   };
 }

@@ -15,6 +15,8 @@ const PENDING_REASON = 'its options are being checked';
 export interface CheckerDeps {
   /** Resolves with the proxy's complaint, if it has one. Rejects if the check reaches no verdict. */
   check(combinations: readonly Combination[]): Promise<string | undefined>;
+  /** The combinations that were being served. They stay in use if they cannot be checked. */
+  readonly served?: readonly Combination[];
   /** Called when a verdict has changed that no render was waiting for. */
   onChange(): void;
 }
@@ -98,9 +100,12 @@ export class CombinationChecker {
     let hasChanged = false;
     for (const { key } of combinations) {
       const known = this.#verdicts.get(key);
+      const wasServed = (): boolean => this.#deps.served?.some((each) => each.key === key) ?? false;
       const { complaint } =
         typeof result === 'object'
-          ? (known ?? { complaint: `cannot check its options: ${toErrorMessage(result.error)}` })
+          ? (known ?? {
+              complaint: wasServed() ? undefined : `cannot check its options: ${toErrorMessage(result.error)}`,
+            })
           : { complaint: result };
       hasChanged ||= known === undefined ? !this.#isAwaited : known.complaint !== complaint;
       this.#verdicts.set(key, { complaint, checkedMs: performance.now() });

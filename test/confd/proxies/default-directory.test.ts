@@ -35,7 +35,27 @@ it('reads the include files, but not the template', async (context) => {
   await template.load();
   expect(template.includeProblems).toEqual([expect.stringMatching(/a\.test\.conf: .*its hosts answer 503$/)]);
   await rm(join(directory, 'templates'), { recursive: true });
-  await expect(template.load()).rejects.toThrow('cannot read the include files');
+  await template.load();
+  expect(template.includeProblems).toEqual([
+    expect.stringMatching(/a\.test\.conf: .*its hosts answer 503$/),
+    expect.stringContaining('cannot read the include files'),
+  ]);
+});
+
+it('reports the directives that HAProxy ignores in a backend, and uses the rest of the file', async (context) => {
+  requirePeers(context, 'haproxy');
+  const directory = await createDir({
+    'templates/routes.d/a.test.conf': 'http-request deny if { path /x }\nlog-format %ci',
+    'templates/routes.d/all-hosts.conf': 'timeout client 5s\ntimeout server 5s',
+  });
+  const template = await openTemplate(directory);
+  await template.load();
+  expect(template.includeProblems.toSorted()).toEqual([
+    expect.stringMatching(
+      /a\.test\.conf:2: 'log-format' directive is ignored in backends; the rest of the file is in use$/,
+    ),
+    expect.stringMatching(/all-hosts\.conf:1: 'timeout client' will be ignored because a backend has no frontend/),
+  ]);
 });
 
 it('needs no directory that it can enter', async (context) => {

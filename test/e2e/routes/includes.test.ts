@@ -81,18 +81,24 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
 
     await write('admin.t.localhost', '# comment\nmisspelled directive;');
-    await write('new.localhost', 'misspelled directive;');
+    for (const host of ['new', 'unborn']) await write(`${host}.localhost`, 'misspelled directive;');
     await eventually(async () => (await balancer.readReport())!.routing!.includeProblems).toEqual([
       expect.stringMatching(/admin\.t\.localhost\.conf: .*misspelled.*still using its last good version$/),
-      expect.stringMatching(/new\.localhost\.conf: .*misspelled.*its hosts answer 503$/),
+      expect.stringMatching(/new\.localhost\.conf: .*misspelled.*existing routes are served without it/),
+      expect.stringMatching(/unborn\.localhost\.conf: .*misspelled.*new routes on its hosts answer 503$/),
     ]);
-    await eventually(readStatus).toMatch(/admin\.t\.localhost\.conf: .*misspelled.*\(and 1 more.*exit 1/s);
-    await balancer.register('later/1', ['later.localhost']);
+    await eventually(readStatus).toMatch(/admin\.t\.localhost\.conf: .*misspelled.*\(and 2 more.*exit 1/s);
+    await balancer.register('later/1', ['later.localhost', 'unborn.localhost']);
+    await balancer.register('web/2', ['new.localhost/later']);
     await balancer.start(flags, true);
-    expect(await askAll('open', 'later', 'admin.t', 'new')).toEqual(['web', 'later', 403, 503]);
+    expect(await askAll('open', 'later', 'admin.t', 'new', 'unborn')).toEqual(['web', 'later', 403, 'web', 503]);
+    expect(await balancer.ask('new.localhost', '/later')).toBe(503);
     await eventually(() => balancer.ctl('failing')).toMatch(
-      /route "new.localhost".*\n.*it answers 503, because .*new.localhost.conf/,
+      /route "unborn.localhost".*\n.*it answers 503, because .*unborn.localhost.conf/,
     );
+    const routes = await balancer.ctl('route', 'list');
+    expect(routes).toMatch(/^new\.localhost\/later .* refused/m);
+    expect(routes).not.toMatch(/^new\.localhost .* (refused|unserved)/m);
 
     const output: string[] = [];
     const io = { environment: { PATH: process.env.PATH }, print: (text: string) => output.push(text) };
@@ -143,6 +149,21 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     await balancer.start(flags, true);
     await eventually(() => askAll('a', 'b', 'new')).toEqual([503, 503, 'new']);
   });
+});
+
+it('rejects an edit that breaks a combination in use, also after a restart', async (context) => {
+  requirePeers(context, 'nginx');
+  const { balancer, write, flags } = await openBalancer('nginx');
+  await balancer.writeInclude('snippets/large', 'client_max_body_size 1g;');
+  await balancer.writeInclude('snippets/other', '# nothing');
+  await balancer.register('web/1', ['a.localhost:use=large:use=other']);
+  await balancer.start(flags);
+  await write('snippets/other', 'client_max_body_size 2g;');
+  const problem = expect.stringMatching(/other\.conf: it would break a route: .*still using its last good version$/);
+  await eventually(async () => (await balancer.readReport())!.routing!.includeProblems).toEqual([problem]);
+  expect(await balancer.ask('a.localhost')).toBe('web');
+  await balancer.start(flags, true);
+  expect(await balancer.ask('a.localhost')).toBe('web');
 });
 
 it("keeps nginx's retries, error pages and authentication subrequests apart", async (context) => {

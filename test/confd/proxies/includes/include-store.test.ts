@@ -2,32 +2,63 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, utimesSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { applyIncludes, findBlocker } from '../../../../confd/proxies/common/sites.ts';
+import { HistoryFile } from '../../../../confd/proxies/includes/history-file.ts';
 import { INCLUDE_BYTES_MAX, INCLUDE_FILES_MAX } from '../../../../confd/proxies/includes/include-files.ts';
-import { IncludeStore, RECHECK_MS } from '../../../../confd/proxies/includes/include-store.ts';
+import { type IncludeChecks, IncludeStore, RECHECK_MS } from '../../../../confd/proxies/includes/include-store.ts';
+import { listUsedCombinations } from '../../../../confd/proxies/options/used-combinations.ts';
+import { toSiteView } from '../../../../confd/routes/site-view.ts';
 import { silentLogger } from '../../../../lib/log/log.ts';
+import { collectClaims } from '../../../../model/routes/claims.ts';
+import { arrangeSites } from '../../../../model/routes/sites.ts';
+import { buildRouteTable } from '../../../../model/routes/table.ts';
 
-/** The model proxy rejects `bad`, and `use` without `define`. */
+/** The model proxy rejects `bad`, `use` without `define`, and a host file that equals a snippet of one of the host's routes. */
 function createFixture() {
   const root = mkdtempSync(join(tmpdir(), 'roster-includes-'));
   onTestFinished(() => rmSync(root, { recursive: true, force: true }));
   const directory = join(root, 'routes.d');
-  mkdirSync(directory);
+  mkdirSync(join(directory, 'snippets'), { recursive: true });
   const proxy = { checks: 0, rejected: 'bad', isBroken: false };
-  const check = async (texts: ReadonlyMap<string, string>) => {
-    proxy.checks++;
-    const all = [...texts.values()];
-    if (proxy.isBroken) return 'the main file is broken';
-    if (all.includes(proxy.rejected)) return 'unknown directive';
-    return all.includes('use') && !all.includes('define') ? 'unknown zone' : undefined;
+  const checks: IncludeChecks = {
+    async check(texts) {
+      proxy.checks++;
+      const all = [...texts.values()];
+      if (proxy.isBroken) return 'the main file is broken';
+      if (all.includes(proxy.rejected)) return 'unknown directive';
+      return all.includes('use') && !all.includes('define') ? 'unknown zone' : undefined;
+    },
+    async checkUses(texts, history) {
+      const isRepeated = listUsedCombinations(texts, history).some(({ host = '', options }) =>
+        options.snippets.some((name) => texts.get(`snippets/${name}`) === texts.get(host)),
+      );
+      return isRepeated ? 'duplicate directive' : undefined;
+    },
+    listIgnored: async () => [],
   };
-  const open = () => new IncludeStore(directory, { check, statePath: join(root, 'state.json'), log: silentLogger });
+  const statePath = join(root, 'state.json');
+  const open = (file = new HistoryFile(statePath, () => {})) =>
+    new IncludeStore(directory, { checks, file, log: silentLogger });
   const write = (files: Record<string, string | Buffer>) => {
     for (const [name, text] of Object.entries(files)) {
       writeFileSync(join(directory, name), text);
       utimesSync(join(directory, name), 1, 1);
     }
   };
-  return { directory, proxy, open, write };
+  return { directory, statePath, proxy, open, write };
+}
+
+/** Does what a render does, and returns the routes that are served. */
+async function serve(store: IncludeStore, ...routes: string[]): Promise<string[]> {
+  const policy = { domains: {}, allowHostless: true, allowLoopback: true };
+  const instance = { id: '1', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', weight: 1, created: 1 } as const;
+  const table = buildRouteTable([collectClaims('web', [{ ...instance, routes }], policy)], policy);
+  const sites = arrangeSites(table, policy).sites.map((site) => toSiteView(site, () => undefined));
+  const includes = await store.refresh();
+  await store.noteRoutes(sites, (host, route) => findBlocker(includes, host, route) !== undefined);
+  return applyIncludes(sites, includes)
+    .flatMap(({ host, routes: own }) => own.flatMap(({ path, servers }) => (servers.length > 0 ? host + path : [])))
+    .sort();
 }
 
 async function refresh(store: IncludeStore) {
@@ -115,10 +146,102 @@ it('reads files as editors save them, and blocks those that it cannot read', asy
   expect(store.problems).toHaveLength(5);
 });
 
-it('rejects more files than the limit, instead of skipping some', async () => {
+it('rejects only the new files past the limit, also after a restart', async () => {
   const { open, write } = createFixture();
-  write(Object.fromEntries(Array.from({ length: INCLUDE_FILES_MAX + 1 }, (_, at) => [`h${at}.conf`, ''])));
-  await expect(open().refresh()).rejects.toThrow('limited to 1000 files');
+  const store = open();
+  write(Object.fromEntries(Array.from({ length: INCLUDE_FILES_MAX }, (_, at) => [`h${at}.conf`, ''])));
+  await serve(store, 'a.test');
+  write({ 'a.test.conf': 'deny', 'b.test.conf': 'deny', 'h999.conf': 'edited' });
+  for (const each of [store, open()]) {
+    expect(await serve(each, 'a.test', 'b.test', 'c.test')).toEqual(['a.test/', 'c.test/']);
+    expect(await refresh(each)).toMatchObject({ h999: 'edited' });
+    expect(each.problems).toEqual([
+      expect.stringContaining(
+        'a.test.conf: the directory is limited to 1000 files; existing routes are served without it',
+      ),
+      expect.stringContaining('b.test.conf: the directory is limited to 1000 files'),
+    ]);
+  }
+});
+
+it('serves the routes that preceded a broken new file, and no others, also after a restart', async () => {
+  const { open, write } = createFixture();
+  const store = open();
+  await serve(store, 'a.test', 'gone.test', '*.t.test');
+  write({ 'all-hosts.conf': 'bad', 'admin.t.test.conf': 'bad' });
+  const routes = ['a.test', 'a.test/new', 'new.test', '*.t.test'];
+  const before = ['*.t.test/', 'a.test/', 'admin.t.test/'];
+  expect(await serve(store, ...routes)).toEqual(before);
+  expect(await serve(open(), ...routes, 'gone.test')).toEqual(before);
+  write({ 'all-hosts.conf': 'good', 'new.test.conf': 'bad' });
+  expect(await serve(open(), ...routes)).toEqual(['*.t.test/', 'a.test/', 'a.test/new', 'admin.t.test/']);
+});
+
+it('recognizes the served routes if a broken file appears while the renderer is stopped', async () => {
+  const { open, write } = createFixture();
+  await serve(open(), 'a.test');
+  write({ 'global.conf': 'bad' });
+  expect(await serve(open(), 'a.test', 'b.test')).toEqual(['a.test/']);
+});
+
+it.each([
+  ['no history', undefined],
+  ['a history without routes', '{"format":1,"includes":{}}'],
+])('keeps a host closed with %s, although its wildcard is served', async (_, saved) => {
+  const { open, write, statePath } = createFixture();
+  if (saved !== undefined) writeFileSync(statePath, saved);
+  write({ 'admin.t.test.conf': 'bad' });
+  const store = open();
+  for (const each of [store, store, open()]) expect(await serve(each, '*.t.test')).toEqual(['*.t.test/']);
+});
+
+it('never opens a host whose file has lost its good version', async () => {
+  const { open, write, proxy } = createFixture();
+  write({ 'a.test.conf': 'deny' });
+  await serve(open(), 'a.test');
+  proxy.rejected = 'deny';
+  for (const each of [open(), open()]) expect(await serve(each, 'a.test')).toEqual([]);
+});
+
+it('rejects an edit or a new file that breaks a combination in use, but not the deletion of a snippet', async () => {
+  const { directory, open, write } = createFixture();
+  write({ 'a.test.conf': 'one', 'b.test.conf': 'one', 'snippets/s.conf': 'two' });
+  await serve(open(), 'a.test:use=s', 'b.test', '*.t.test:use=s');
+  write({ 'a.test.conf': 'two', 'b.test.conf': 'two', 'x.t.test.conf': 'two' });
+  const store = open();
+  expect(await refresh(store)).toEqual({ 'a.test': 'one', 'b.test': 'two', 'snippets/s': 'two', 'x.t.test': 503 });
+  expect(store.problems[0]).toMatch(/a\.test\.conf: it would break a route: duplicate directive; still using/);
+  rmSync(join(directory, 'snippets/s.conf'));
+  expect(await refresh(store)).toEqual({ 'a.test': 'two', 'b.test': 'two', 'x.t.test': 'two' });
+});
+
+it('keeps the versions in use while no check can run, also after a restart', async () => {
+  const { open, write, proxy } = createFixture();
+  write({ 'a.test.conf': 'one' });
+  await serve(open(), 'a.test', 'b.test');
+  write({ 'a.test.conf': 'two', 'b.test.conf': 'new' });
+  proxy.isBroken = true;
+  const store = open();
+  expect(await serve(store, 'a.test', 'b.test', 'c.test')).toEqual(['a.test/', 'b.test/', 'c.test/']);
+  expect(await refresh(store)).toMatchObject({ 'a.test': 'one' });
+  expect(store.problems[0]).toMatch(/^cannot check the files in .*: the main file is broken$/);
+  proxy.isBroken = false;
+  expect([...(await store.refresh(true)).texts.values(), ...store.problems]).toEqual(['two', 'new']);
+});
+
+it('reports a history that cannot be saved, and retries', async () => {
+  const { open, write, statePath } = createFixture();
+  const onProblem = vi.fn();
+  const file = new HistoryFile(statePath, onProblem);
+  const store = open(file);
+  mkdirSync(statePath);
+  write({ 'a.test.conf': 'one' });
+  expect([await refresh(store), file.problem]).toEqual([{ 'a.test': 'one' }, expect.stringContaining('EISDIR')]);
+  rmSync(statePath, { recursive: true });
+  await store.refresh();
+  expect([file.problem, onProblem.mock.calls.length]).toEqual([undefined, 2]);
+  write({ 'a.test.conf': 'bad' });
+  expect(await refresh(open())).toEqual({ 'a.test': 'one' });
 });
 
 it('blocks a version in use that no longer passes, after a failed update or a restart', async () => {
@@ -134,14 +257,20 @@ it('blocks a version in use that no longer passes, after a failed update or a re
 });
 
 it('does not take a dangling link or a missing parent for the removal of all files', async () => {
-  const { directory, open, write } = createFixture();
+  const { directory, statePath, open, write } = createFixture();
   const store = open();
   write({ 'a.test.conf': 'good' });
   await store.refresh();
   rmSync(directory, { recursive: true });
   symlinkSync('missing', directory);
-  for (const each of [store, open()]) await expect(each.refresh()).rejects.toThrow('ENOENT');
+  for (const each of [store, open()]) {
+    expect(await refresh(each)).toEqual({ 'a.test': 'good' });
+    expect(each.problems).toEqual([expect.stringMatching(/ENOENT.*new and edited files have no effect$/)]);
+  }
+  // Without a history, nothing says which hosts need protection.
+  rmSync(statePath);
+  await expect(open().refresh()).rejects.toThrow('ENOENT');
   rmSync(dirname(directory), { recursive: true });
-  await expect(store.refresh()).rejects.toThrow('ENOENT');
+  expect(await refresh(store)).toEqual({ 'a.test': 'good' });
   expect(await refresh(open())).toEqual({});
 });

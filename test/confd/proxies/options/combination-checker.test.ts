@@ -16,6 +16,7 @@ function create(...bad: string[]) {
       if (state.error) throw state.error;
       return combinations.some(({ key }) => state.bad.includes(key)) ? 'rejected' : undefined;
     },
+    served: [{ key: 'served', options: NO_OPTIONS, host: undefined }],
     onChange: () => state.changes++,
   });
   const judge = (...keys: string[]) =>
@@ -38,6 +39,12 @@ it('checks new combinations together, and refuses only the failing ones', async 
   expect((await render(...keys)).refused).toEqual({ k7: 'rejected' });
   expect([state.checks, state.changes]).toEqual([13, 0]);
   expect(await render(...keys)).toEqual({ refused: { k7: 'rejected' }, waitedMs: 0 });
+});
+
+it('keeps a combination that was being served if it cannot be checked', async () => {
+  const { state, render } = create();
+  state.error = new Error('no space');
+  expect((await render('served', 'new')).refused).toEqual({ new: 'cannot check its options: no space' });
 });
 
 it('waits for the first checks in full, and for later ones only briefly and once', async () => {
