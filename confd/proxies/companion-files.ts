@@ -1,19 +1,29 @@
-/** Provides the files that a proxy's configuration refers to: lookup tables, Caddy's certificates and the counts file. */
+/** Provides what a proxy's configuration needs on disk: space, lookup tables, Caddy's certificates and the counts file. */
+import { basename, join } from 'node:path';
 import { resolveCertificateFolder, writeCertificateFolder } from './caddy/certificate-folder.ts';
 import type { ProxyOptions } from './common/settings.ts';
 import { chooseCountsFile } from './counts-file.ts';
+import { DiskReserve } from './disk-reserve.ts';
 import { resolveLookupFile, writeLookupFile } from './haproxy/lookup-files.ts';
 import type { ProxyTarget, ProxyTemplateSettings } from './proxy-target.ts';
 
 export class CompanionFiles {
   readonly #target: ProxyTarget;
   readonly #settings: ProxyTemplateSettings;
+  readonly #reserve: DiskReserve | undefined;
   #countsProblem: string | undefined;
   #exportedDigest: string | undefined = '';
 
   constructor(target: ProxyTarget, settings: ProxyTemplateSettings) {
     this.#target = target;
     this.#settings = settings;
+    const { stateDir, noop } = settings;
+    this.#reserve = stateDir === undefined || noop ? undefined : new DiskReserve(stateDir, target.dest);
+  }
+
+  /** Called with each output, before it is written. */
+  makeRoom(output: Buffer): void {
+    this.#reserve?.makeRoom(this.#target.dest, output);
   }
 
   /** Returns where the proxy logs requests for counting, or '' if it does not. */
@@ -33,8 +43,13 @@ export class CompanionFiles {
   }
 
   /** Returns the path of a file with the text. */
-  readonly saveTable = (text: string, extension: string): string =>
-    (this.#settings.noop ? resolveLookupFile : writeLookupFile)(this.#target.dest, text, extension);
+  readonly saveTable = (text: string, extension: string): string => {
+    const { dest } = this.#target;
+    const path = resolveLookupFile(dest, text, extension);
+    if (this.#settings.noop) return path;
+    this.#reserve?.makeRoom(path, text);
+    return writeLookupFile(dest, text, extension);
+  };
 
   /** Returns the directory from which Caddy loads the certificates, or '' if there are none. */
   readonly exportCertificates = (): string => {
@@ -42,7 +57,10 @@ export class CompanionFiles {
     const { summary, copies } = catalog?.routes.https?.store ?? {};
     if (this.#target.proxy?.standalone !== undefined || copies === undefined) return summary?.directory ?? '';
     const folder = resolveCertificateFolder(this.#target.dest);
-    if (!noop && summary?.digest !== this.#exportedDigest) writeCertificateFolder(folder, copies);
+    if (!noop && summary?.digest !== this.#exportedDigest) {
+      for (const [path, { pem }] of copies) this.#reserve?.makeRoom(join(folder, basename(path)), pem);
+      writeCertificateFolder(folder, copies);
+    }
     this.#exportedDigest = summary?.digest;
     return summary === undefined ? '' : folder;
   };

@@ -10,6 +10,9 @@ import type { ProxyOptions } from './common/settings.ts';
 /** The proxies' packages create these directories, and they survive a reboot. */
 const PACKAGED_FILES = { nginx: '/var/log/nginx/roster-counts', caddy: '/var/lib/caddy/roster-counts' } as const;
 
+/** In the temporary directory of a standalone proxy. */
+export const COUNTS_NAME = 'counts';
+
 export interface CountsFile {
   /** Empty if requests are not logged for counting. */
   readonly path: string;
@@ -25,7 +28,7 @@ export function chooseCountsFile(
   if (name === 'haproxy' || configured === '') return { path: '' };
   // The temporary directory is removed on exit, and a printed configuration must stay valid.
   if (isPreview && standalone && configured === undefined) return { path: '' };
-  const path = configured ?? (standalone ? join(standalone.runDir, 'counts') : PACKAGED_FILES[name]);
+  const path = configured ?? (standalone ? join(standalone.tempDir, COUNTS_NAME) : PACKAGED_FILES[name]);
   try {
     const directory = dirname(path);
     const { mode, uid, gid } = statSync(directory);

@@ -56,6 +56,8 @@ export class ProxyTemplate {
     this.#files = new CompanionFiles(target, settings);
     this.#problemLog = new ProblemLog(log, 'include file problem');
     this.#stateLog = new ProblemLog(log, 'cannot save the state of the load balancer');
+    const saveStatus = target.proxy?.standalone?.saveStatus;
+    if (saveStatus !== undefined) saveStatus.onChange = this.#reportState;
     this.#historyFile =
       isChecked && stateDir !== undefined
         ? new HistoryFile(join(stateDir, 'includes.json'), this.#reportState)
@@ -163,7 +165,9 @@ export class ProxyTemplate {
   }
 
   #listStateProblems(): string[] {
-    return [this.#historyFile?.problem].filter((problem) => problem !== undefined);
+    return [this.#target.proxy?.standalone?.saveStatus?.problem, this.#historyFile?.problem].filter(
+      (problem) => problem !== undefined,
+    );
   }
 
   readonly #reportState = (): void => {
@@ -204,6 +208,7 @@ export class ProxyTemplate {
         const { output, ...rendered } = renderVersion(version, context, keys, inputs);
         // An earlier version is rendered too, as the fallback.
         if (template === this.#current?.template) this.#rendered = rendered;
+        this.#files.makeRoom(output);
         return output;
       },
     };

@@ -1,24 +1,12 @@
 /**
- * The temporary directory of a standalone proxy. The state directory would not do, because nginx's workers cannot enter
- * it, and socket paths must be short.
+ * A temporary directory of a standalone proxy. The state directory would not do, because it may be full, nginx's workers
+ * cannot enter it, and socket paths must be short.
  */
 import { existsSync } from 'node:fs';
-import {
-  chmod,
-  type FileHandle,
-  lstat,
-  mkdir,
-  mkdtemp,
-  open,
-  readdir,
-  rm,
-  symlink,
-  utimes,
-  writeFile,
-} from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { chmod, type FileHandle, lstat, mkdir, open, readdir, rm, symlink, utimes, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { resolvePidFile, resolveSocket } from './common/setup.ts';
+import { createScratchDir, listScratchRoots, type Medium } from './scratch-space.ts';
 
 export const RUN_DIR_PREFIX = 'roster-proxy-';
 
@@ -27,6 +15,12 @@ const MARKER_NAME = 'in-use';
 /** Linux's flag for a descriptor that only refers to a file. Node.js does not export it. */
 const O_PATH = 0o10_000_000;
 const TOUCH_INTERVAL_MS = 3_600_000;
+
+/** Matches the path of any run's directory. `earlier` are known ones, which may be from another `TMPDIR`. */
+export function matchRunDirs(earlier: readonly string[] = []): RegExp {
+  const roots = [...listScratchRoots('disk'), ...earlier.map((path) => dirname(path))];
+  return new RegExp(`(?:${roots.map((root) => RegExp.escape(join(root, RUN_DIR_PREFIX))).join('|')})\\w{6}`, 'g');
+}
 
 export class RunDirectory {
   readonly path: string;
@@ -39,8 +33,8 @@ export class RunDirectory {
     this.#mode = mode;
   }
 
-  static async create(mode: number): Promise<RunDirectory> {
-    const directory = new RunDirectory(await mkdtemp(join(tmpdir(), RUN_DIR_PREFIX)), mode);
+  static async create(mode: number, medium: Medium): Promise<RunDirectory> {
+    const directory = new RunDirectory(await createScratchDir(RUN_DIR_PREFIX, medium), mode);
     await directory.restore();
     return directory;
   }

@@ -1,6 +1,5 @@
 /** Checks include files, snippets, options and certificates with the proxy, in a small configuration that uses each of them. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type CommandResult, describeCommandFailure, runCommand } from '../../lib/process/command.ts';
 import { groupBy } from '../../model/grouping.ts';
@@ -16,6 +15,7 @@ import type { IncludeHistory } from './includes/include-history.ts';
 import { acceptAll, type Combination, withoutFaults } from './options/apply-options.ts';
 import { listUsedCombinations } from './options/used-combinations.ts';
 import { PROXIES } from './proxies.ts';
+import { createScratchDir } from './scratch-space.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;
 const COMPLAINT_CHARS_MAX = 500;
@@ -24,6 +24,8 @@ const COMPLAINT_CHARS_MAX = 500;
 const CADDY_MODULE_CHAIN = /^loading .*position \d+: loading module '[^']*': provision [\w.]+: /;
 const GENERATED_PART = 'the generated configuration';
 const SAMPLE_HOST = 'sample.invalid';
+
+const createCheckDir = (): Promise<string> => createScratchDir('roster-check-', 'disk');
 
 /** The site has a root route, and another one for each item of `options`. */
 function createSite(host: string, options: readonly SiteRoute['options'][]): RoutedSite {
@@ -125,7 +127,7 @@ export async function checkCertificates(
   options: TemplateOptions,
   dest: string,
 ): Promise<string | undefined> {
-  const directory = await mkdtemp(join(tmpdir(), 'roster-check-'));
+  const directory = await createCheckDir();
   try {
     const sites = pems.map((_, at) => ({
       ...createSite(`${at}.${SAMPLE_HOST}`, []),
@@ -161,7 +163,7 @@ async function runSample(
   options: TemplateOptions,
   dest: string,
 ): Promise<{ result: CommandResult; sample: string; text: string }> {
-  const directory = await mkdtemp(join(tmpdir(), 'roster-check-'));
+  const directory = await createCheckDir();
   const sample = join(directory, 'sample.conf');
   const created = [directory];
   try {

@@ -1,8 +1,8 @@
 /**
- * `roster confd --proxy`: runs the proxy, with a generated resource. The rendered file is kept in the state directory, so
- * that the proxy starts with the last known routes even while the store is unreachable.
+ * `roster confd --proxy`: runs the proxy, with a generated resource. The rendered file is in memory if possible, so that
+ * a full disk cannot hold up the routes.
  */
-import { existsSync } from 'node:fs';
+import { accessSync, constants, existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
@@ -19,17 +19,18 @@ import { renderBuiltIn } from './built-in.ts';
 import { findProgram } from './common/build.ts';
 import type { ProxySettings, Standalone } from './common/settings.ts';
 import { resolvePidFile, type StandaloneResource, type TemplateOptions } from './common/setup.ts';
+import { COUNTS_NAME } from './counts-file.ts';
 import { NO_INCLUDES } from './includes/include-files.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { formatResource } from './resource-text.ts';
-import { RunDirectory } from './run-directory.ts';
-import { endPreviousRun, saveRunRecord } from './run-record.ts';
+import { matchRunDirs, RunDirectory } from './run-directory.ts';
+import { endPreviousRuns, saveRunRecord } from './run-record.ts';
 import { checkSample } from './sample-check.ts';
+import { SavedConfig } from './saved-config.ts';
 
 /** An image that is built on nginx's or HAProxy's official image inherits its stop signal. */
 export const PROXY_STOP_SIGNALS: readonly NodeJS.Signals[] = [PROXIES.nginx.stopSignal, PROXIES.haproxy.stopSignal];
 
-const SET_ASIDE_SUFFIX = '.unusable';
 const START_MS_MAX = 30_000;
 const POLL_MS = 20;
 const RUN_DIR_CHECK_MS = 500;
@@ -47,24 +48,28 @@ export class StandaloneProxy {
   readonly #choice: ProxyChoice;
   readonly #options: TemplateOptions;
   readonly #runDir: RunDirectory;
+  readonly #tempDir: RunDirectory;
   #standalone: Standalone;
+  #savedConfig: SavedConfig | undefined;
   #child: SupervisedChild | undefined;
   #watchdog: ScheduledTask | undefined;
   /** How the proxy last exited, if it has crashed. */
   #crash: string | undefined;
 
-  private constructor(choice: ProxyChoice, options: TemplateOptions, runDir: RunDirectory) {
+  private constructor(choice: ProxyChoice, options: TemplateOptions, runDir: RunDirectory, tempDir: RunDirectory) {
     this.#choice = choice;
     this.#options = options;
     this.#runDir = runDir;
-    this.#standalone = { runDir: runDir.path, destDir: runDir.path, defaultConfDir: choice.defaultConfDir };
+    this.#tempDir = tempDir;
+    this.#standalone = { runDir: runDir.path, tempDir: tempDir.path, defaultConfDir: choice.defaultConfDir };
   }
 
   /** Prepares enough for a preview. Rejects with a UsageError if the proxy is too old. */
   static async create(choice: ProxyChoice): Promise<StandaloneProxy> {
     const options = await inspectHost(choice);
     // nginx's workers drop their privileges, and may buffer bodies in subdirectories.
-    return new StandaloneProxy(choice, options, await RunDirectory.create(choice.name === 'nginx' ? 0o711 : 0o700));
+    const tempDir = await RunDirectory.create(choice.name === 'nginx' ? 0o711 : 0o700, 'disk');
+    return new StandaloneProxy(choice, options, await RunDirectory.create(0o700, 'memory'), tempDir);
   }
 
   /** The renderer's resource. */
@@ -87,25 +92,18 @@ export class StandaloneProxy {
   async start(stateDir: string, environment: Environment, log: Logger, signal: AbortSignal): Promise<void> {
     const { name } = this.#choice;
     if (findProgram(name) === undefined) throw new UsageError(`--proxy: ${name} is not installed`);
-    const previousRunDir = await endPreviousRun(stateDir);
+    const directory = resolve(stateDir);
+    const previousDirs = await endPreviousRuns(directory);
     await assertPortsFree(this.#choice);
-    try {
-      await saveRunRecord(stateDir, this.#runDir.path);
-      const destDir = resolve(stateDir);
-      this.#standalone = { ...this.#standalone, destDir, dataDir: chooseCaddyDataDir(destDir, environment) };
-    } catch (error) {
-      const message =
-        "cannot save the proxy's configuration, so a restart during an outage will lose it; check --state-dir";
-      log.warn({ reason: toErrorMessage(error) }, message);
-    }
+    await saveRunRecord(directory, this.#standalone);
+    this.#standalone = { ...this.#standalone, dataDir: chooseCaddyDataDir(directory, environment) };
     const { dest } = this.#describe();
-    const saved = previousRunDir && (await this.#readSavedConfig(dest, previousRunDir));
-    if (saved) {
-      await replaceFile(dest, saved);
+    this.#savedConfig = new SavedConfig(dest, directory, this.#formatIdleConfig());
+    this.#standalone = { ...this.#standalone, saveStatus: this.#savedConfig };
+    if (await this.#savedConfig.open((text) => this.#relocate(text, previousDirs)))
       log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');
-    } else await replaceFile(dest, this.#formatIdleConfig());
     await this.#startChild(log, signal);
-    this.#watchdog = new ScheduledTask(() => this.#watchRunDir(log), { unref: true });
+    this.#watchdog = new ScheduledTask(() => this.#watchRunDirs(log), { unref: true });
     this.#watchdog.runNow();
   }
 
@@ -113,7 +111,8 @@ export class StandaloneProxy {
   async close(): Promise<void> {
     await this.#watchdog?.close();
     await this.#child?.stop(PROXIES[this.#choice.name].stopSignal);
-    await this.#runDir.remove();
+    await this.#savedConfig?.close();
+    await Promise.all([this.#runDir.remove(), this.#tempDir.remove()]);
   }
 
   #describe(): StandaloneResource {
@@ -126,12 +125,11 @@ export class StandaloneProxy {
     return PROXIES[this.#choice.name].removeListeners(text);
   }
 
-  /** Prefers a configuration that was set aside to the idle one that replaced it, because it may be usable again. */
-  async #readSavedConfig(dest: string, previousRunDir: string): Promise<string | undefined> {
-    const read = async (path: string): Promise<string | undefined> =>
-      (await readFile(path, 'utf8').catch(() => undefined))?.replaceAll(previousRunDir, this.#runDir.path);
-    const text = await read(dest);
-    return text === this.#formatIdleConfig() ? ((await read(dest + SET_ASIDE_SUFFIX)) ?? text) : text;
+  /** Of the files that a configuration names, only the counts file is in the directory on disk. */
+  #relocate(text: string, previousDirs: readonly string[]): string {
+    return text.replaceAll(matchRunDirs(previousDirs), (path, at: number) =>
+      text.startsWith(`/${COUNTS_NAME}`, at + path.length) ? this.#tempDir.path : this.#runDir.path,
+    );
   }
 
   async #startChild(log: Logger, signal: AbortSignal): Promise<void> {
@@ -142,7 +140,7 @@ export class StandaloneProxy {
       this.#crash = outcome;
       // A killed proxy leaves this file, which would make every attempt to restart it look successful.
       void rm(resolvePidFile(this.#runDir.path), { force: true }).catch(() => {});
-      if (this.#choice.name === 'caddy') void this.#setAsideUnusableConfig(log).catch(() => {});
+      if (this.#choice.name === 'caddy') void this.#replaceUnusableConfig(log).catch(() => {});
     };
     await child.reload();
     // If the proxy fails to start, it is restarted with the first rendered file, whose reload reports any failure.
@@ -155,33 +153,34 @@ export class StandaloneProxy {
    * A file that the configuration refers to may have disappeared. Caddy then fails every reload, and each rollback restores
    * that configuration, so it has to start without routes. The other proxies restart with the next configuration.
    */
-  async #setAsideUnusableConfig(log: Logger): Promise<void> {
+  async #replaceUnusableConfig(log: Logger): Promise<void> {
     const { dest } = this.#describe();
     const text = await readFile(dest, 'utf8');
     const reason = await checkSample(() => text, { ...this.#options, standalone: this.#standalone }, dest);
     if (reason === undefined || text !== (await readFile(dest, 'utf8'))) return;
     log.error({ dest, reason }, 'the proxy cannot start with its last configuration; starting it without routes');
-    await replaceFile(dest + SET_ASIDE_SUFFIX, text);
     await replaceFile(dest, this.#formatIdleConfig());
   }
 
-  async #watchRunDir(log: Logger): Promise<void> {
-    const directory = this.#runDir.path;
+  async #watchRunDirs(log: Logger): Promise<void> {
     try {
-      if (!this.#runDir.isIntact) {
+      for (const directory of [this.#runDir, this.#tempDir]) {
+        if (directory.isIntact) continue;
         // A deletion that is still in progress would remove restored files.
         await sleep(RUN_DIR_CHECK_MS);
         const pid = this.#child?.pid;
-        await this.#runDir.restore(pid);
+        await directory.restore(directory === this.#runDir ? pid : undefined);
+        await this.#savedConfig?.restore();
         // nginx creates its directories for temporary files when it reloads.
-        if (this.#choice.name === 'nginx' && pid !== undefined) sendSignal(pid, 'SIGHUP');
-        log.warn({ directory }, "the proxy's temporary directory was deleted, and has been restored");
+        if (this.#choice.name === 'nginx' && pid !== undefined && directory === this.#tempDir)
+          sendSignal(pid, 'SIGHUP');
+        log.warn({ directory: directory.path }, "the proxy's temporary directory was deleted, and has been restored");
       }
       await this.#runDir.pinSocket();
       this.#watchdog?.runIn(RUN_DIR_CHECK_MS);
     } catch (error) {
       const message = "cannot restore the proxy's temporary directory, so routes may not update; retrying";
-      log.error({ directory, reason: toErrorMessage(error) }, message);
+      log.error({ reason: toErrorMessage(error) }, message);
       this.#watchdog?.runIn(RUN_DIR_RETRY_MS);
     }
   }
@@ -193,8 +192,18 @@ export class StandaloneProxy {
  */
 function chooseCaddyDataDir(stateDir: string, { XDG_DATA_HOME, HOME = '' }: Environment): string | undefined {
   const own = join(stateDir, 'caddy');
-  const hasEarlier = !existsSync(own) && existsSync(join(HOME, '.local/share/caddy/certificates'));
-  return XDG_DATA_HOME || hasEarlier ? undefined : own;
+  if (XDG_DATA_HOME) return undefined;
+  if (existsSync(own)) return own;
+  return isWritable(stateDir) && !existsSync(join(HOME, '.local/share/caddy/certificates')) ? own : undefined;
+}
+
+function isWritable(directory: string): boolean {
+  try {
+    accessSync(directory, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Caddy would silently share a port with another Caddy. The others would fail only once they have a certificate. */

@@ -44,11 +44,20 @@ export interface ProxyOptions extends ProxySettings {
   readonly standalone?: Standalone | undefined;
 }
 
+export interface SaveStatus {
+  /** Why the configuration cannot be saved in the state directory. */
+  readonly problem: string | undefined;
+  /** Called when `problem` changes. */
+  onChange: (() => void) | undefined;
+}
+
 export interface Standalone {
-  /** Holds the PID file, sockets and temporary files. */
+  /** Holds the rendered file, the PID file and the sockets. It is in memory if possible. */
   readonly runDir: string;
-  /** Holds the rendered file. */
-  readonly destDir: string;
+  /** Holds the files that grow with the traffic, so that they cannot fill `runDir`. */
+  readonly tempDir: string;
+  /** Undefined in a preview. */
+  readonly saveStatus?: SaveStatus | undefined;
   /** Where Caddy keeps its certificates. Undefined selects Caddy's default. */
   readonly dataDir?: string | undefined;
   /** Set without `--confdir`. It supplies include files, but a template in it belongs to another renderer. */

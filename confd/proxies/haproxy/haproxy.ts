@@ -31,8 +31,8 @@ export const haproxy: ProxyDefinition = {
     return { dest: '/etc/haproxy/haproxy.cfg', fields };
   },
 
-  describeStandalone({ runDir, destDir }, { program }) {
-    const [dest, pidFile] = [join(destDir, 'haproxy.cfg'), resolvePidFile(runDir)];
+  describeStandalone({ runDir }, { program }) {
+    const [dest, pidFile] = [join(runDir, 'haproxy.cfg'), resolvePidFile(runDir)];
     const command = [program, '-W', '-db', '-p', pidFile, '-f', dest];
     return { dest, fields: describeFields(program, pidFile, resolveSocket(runDir)), command };
   },

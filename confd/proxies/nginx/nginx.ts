@@ -6,9 +6,9 @@ import { findIncludeFault, findOptionFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
 import { formatNginxTemplate } from './template.ts';
 
-function formatCommand(build: ProxyBuild, runDir: string): string[] {
+function formatCommand(build: ProxyBuild, runDir: string, tempDir = runDir): string[] {
   const log = isAtLeast(build, '1.19.5') ? ['-e', 'stderr'] : [];
-  return [build.program, ...log, '-p', runDir, '-g', `pid "${resolvePidFile(runDir)}";`];
+  return [build.program, ...log, '-p', tempDir, '-g', `pid "${resolvePidFile(runDir)}";`];
 }
 
 export const nginx: ProxyDefinition = {
@@ -31,9 +31,9 @@ export const nginx: ProxyDefinition = {
     shared: { check_cmd: ['nginx', '-t', '-q'], reload_pid_file: '/run/nginx.pid', confirm_reload: 'nginx' },
   }),
 
-  describeStandalone({ runDir, destDir }, build) {
-    const dest = join(destDir, 'nginx.conf');
-    const command = formatCommand(build, runDir);
+  describeStandalone({ runDir, tempDir }, build) {
+    const dest = join(runDir, 'nginx.conf');
+    const command = formatCommand(build, runDir, tempDir);
     const check = [...command, '-t', '-q', '-c', '{{src}}'];
     return {
       dest,

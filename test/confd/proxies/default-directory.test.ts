@@ -70,7 +70,7 @@ it('needs no directory that it can enter', async (context) => {
 
 it('watches a directory that is created later', async () => {
   const defaultConfDir = join(await createDir(), 'confd');
-  const proxy = { text: '', standalone: { runDir: '', destDir: '', defaultConfDir } };
+  const proxy = { text: '', standalone: { runDir: '', tempDir: '', defaultConfDir } };
   const changed: string[] = [];
   const events = { onResources: () => {}, onTemplate: (path: string) => void changed.push(path) };
   const watcher = await watchDirectories({ confDir: undefined, proxy }, events, silentLogger);

@@ -50,6 +50,8 @@ export class Balancer {
   log = '';
   /** Additional environment variables for the next renderer. */
   environment: NodeJS.ProcessEnv = {};
+  /** The command that the next renderer is started through. */
+  launcher: readonly string[] = [];
   readonly #program: string | undefined;
   readonly #name: string;
   #renderer: ChildProcess | undefined;
@@ -146,7 +148,8 @@ export class Balancer {
       ...COMPILE_CACHE_ENV,
       ...this.environment,
     };
-    this.#renderer = spawn(process.execPath, [rosterMain, ...args], { env, stdio: ['ignore', 'pipe', 'pipe'] });
+    const [program, ...words] = [...this.launcher, process.execPath, rosterMain, ...args];
+    this.#renderer = spawn(program!, words, { env, stdio: ['ignore', 'pipe', 'pipe'] });
     this.#renderer.stdout!.resume();
     this.#renderer.stderr!.on('data', (chunk) => {
       this.log = `${this.log}${chunk}`.slice(-100_000);
