@@ -35,8 +35,8 @@ export const caddy: ProxyDefinition = {
 
   describePackaged: () => ({ dest: '/etc/caddy/Caddyfile', fields: describeFields('caddy') }),
 
-  describeStandalone({ runDir, destDir }, { program }) {
-    const dest = join(destDir, 'Caddyfile');
+  describeStandalone({ runDir }, { program }) {
+    const dest = join(runDir, 'Caddyfile');
     const command = [program, 'run', '--pidfile', resolvePidFile(runDir), '--config', dest];
     return { dest, fields: describeFields(program), command };
   },
