@@ -1,8 +1,9 @@
 /** One suite for the generated setups of all three proxies. */
 import { once } from 'node:events';
+import { globSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { Agent } from 'node:http';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
@@ -197,8 +198,8 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     it('serves HTTPS with certificates that it obtains itself', async () => {
       await balancer.register('web/1', ['a.localhost']);
       await balancer.start();
-      const stateDir = dirname((await balancer.readReport())!.dest!);
-      const ca = await readFile(join(stateDir, 'caddy/pki/authorities/local/root.crt'));
+      const [path] = globSync(join(balancer.directory, 'state/*/caddy/pki/authorities/local/root.crt'));
+      const ca = await readFile(path!);
       await eventually(() => balancer.fetch('a.localhost', '/', { ca })).toMatchObject({
         headers: { 'x-forwarded-proto': 'https' },
       });

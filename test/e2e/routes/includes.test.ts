@@ -154,11 +154,11 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
 it('rejects an edit that breaks a combination in use, also after a restart', async (context) => {
   requirePeers(context, 'nginx');
   const { balancer, write, flags } = await openBalancer('nginx');
-  await balancer.writeInclude('snippets/large', 'client_max_body_size 1g;');
+  await balancer.writeInclude('snippets/cached', 'expires 1h;');
   await balancer.writeInclude('snippets/other', '# nothing');
-  await balancer.register('web/1', ['a.localhost:use=large:use=other']);
+  await balancer.register('web/1', ['a.localhost:use=cached:use=other']);
   await balancer.start(flags);
-  await write('snippets/other', 'client_max_body_size 2g;');
+  await write('snippets/other', 'expires 2h;');
   const problem = expect.stringMatching(/other\.conf: it would break a route: .*still using its last good version$/);
   await eventually(async () => (await balancer.readReport())!.routing!.includeProblems).toEqual([problem]);
   expect(await balancer.ask('a.localhost')).toBe('web');
