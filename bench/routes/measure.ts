@@ -32,7 +32,7 @@ export async function measure(trial: RoutingTrial): Promise<RoutingResult> {
     const times: number[] = [];
     for (let n = trial.hosts; n < trial.hosts + NEW_ROUTES; n++) {
       await Promise.all([wait.untilSettled(), times.length > 0 && sleep(TRAEFIK_THROTTLE_MS)]);
-      if (hasGoals(trial.proxy)) savePreviousState();
+      if (hasGoals(trial.proxy)) savePreviousState(proxy);
       times.push(await wait.timeUntilServed(formatHost(n), () => proxy.addRoute(n)));
     }
     Object.assign(metrics, { newRouteMs: median(times) });

@@ -18,7 +18,7 @@ import { formatHost, formatService } from './application.ts';
 import { listDescendants } from './processes.ts';
 import { type RoutingTrial, TRIAL_DIRECTORY } from './trial.ts';
 
-export const STATE_DIRECTORY = join(TRIAL_DIRECTORY, 'state');
+const STATE_DIRECTORY = join(TRIAL_DIRECTORY, 'state');
 
 const LOOPBACK = '127.0.0.1';
 
