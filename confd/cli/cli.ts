@@ -19,6 +19,7 @@ import { SupervisedChildren } from '../reload/supervised-children.ts';
 import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
 import { ReplicaFiles } from '../routes/certificates/replica-files.ts';
+import { isReloadPending } from '../targets/target.ts';
 import { TrafficMonitor } from '../traffic/traffic-monitor.ts';
 import { checkConfiguration } from './check-configuration.ts';
 import type { Monitor } from './monitor.ts';
@@ -103,7 +104,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, giv
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
     // Started first, because finding the store can take indefinitely.
     if (proxy !== undefined && !isPreview) {
-      await proxy.start(settings.stateDir, environment, openLog(settings, io), signal);
+      await proxy.start(settings.stateDir, isReloadPending, environment, openLog(settings, io), signal);
       await openMonitor(settings, { status, proxy });
     }
     return await runSessions(await openSession(settings, limitMs, signal, io, true), argv, signal, io, {

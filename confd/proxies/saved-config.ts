@@ -8,12 +8,14 @@ import { basename, dirname, join } from 'node:path';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { replaceStateFile } from '../../lib/files/replace-file.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
-import { hasMarker } from '../targets/target.ts';
 import type { SaveStatus } from './common/settings.ts';
 import { resolveLookupFile } from './haproxy/lookup-files.ts';
 
 const POLL_MS = 200;
 const RETRY_MS = 2_000;
+
+/** Whether the proxy has yet to load the file. */
+export type PendingCheck = (dest: string) => Promise<boolean>;
 
 interface Snapshot {
   /** Refers to the tables next to the live file. */
@@ -30,6 +32,7 @@ export class SavedConfig implements SaveStatus {
   readonly #livePath: string;
   readonly #savedPath: string;
   readonly #idleText: string;
+  readonly #isPending: PendingCheck;
   readonly #saver = new ScheduledTask(() => this.#poll(), { unref: true });
   /** The last configuration with routes that the proxy has loaded. */
   #latest: Snapshot | undefined;
@@ -38,10 +41,11 @@ export class SavedConfig implements SaveStatus {
   #stamp: string | undefined;
 
   /** `idleText` is the configuration without routes, which is never saved. */
-  constructor(livePath: string, stateDir: string, idleText: string) {
+  constructor(livePath: string, stateDir: string, idleText: string, isPending: PendingCheck) {
     this.#livePath = livePath;
     this.#savedPath = join(stateDir, basename(livePath));
     this.#idleText = idleText;
+    this.#isPending = isPending;
   }
 
   /** Writes the live file, and returns whether it has saved routes. `relocate` replaces the paths of an earlier run. */
@@ -82,7 +86,7 @@ export class SavedConfig implements SaveStatus {
 
   async #capture(): Promise<void> {
     const stamp = await this.#readStamp();
-    if (stamp === this.#stamp || (await hasMarker(this.#livePath, 'pending'))) return;
+    if (stamp === this.#stamp || (await this.#isPending(this.#livePath))) return;
     const snapshot = await readSnapshot(this.#livePath);
     if (stamp !== (await this.#readStamp())) return;
     this.#stamp = stamp;

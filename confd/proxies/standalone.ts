@@ -26,7 +26,7 @@ import { formatResource } from './resource-text.ts';
 import { matchRunDirs, RunDirectory } from './run-directory.ts';
 import { endPreviousRuns, saveRunRecord } from './run-record.ts';
 import { checkSample } from './sample-check.ts';
-import { SavedConfig } from './saved-config.ts';
+import { type PendingCheck, SavedConfig } from './saved-config.ts';
 
 /** An image that is built on nginx's or HAProxy's official image inherits its stop signal. */
 export const PROXY_STOP_SIGNALS: readonly NodeJS.Signals[] = [PROXIES.nginx.stopSignal, PROXIES.haproxy.stopSignal];
@@ -89,7 +89,13 @@ export class StandaloneProxy {
   }
 
   /** Rejects with a UsageError if the proxy is not installed, or its ports are in use. */
-  async start(stateDir: string, environment: Environment, log: Logger, signal: AbortSignal): Promise<void> {
+  async start(
+    stateDir: string,
+    isPending: PendingCheck,
+    environment: Environment,
+    log: Logger,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { name } = this.#choice;
     if (findProgram(name) === undefined) throw new UsageError(`--proxy: ${name} is not installed`);
     const directory = resolve(stateDir);
@@ -98,7 +104,7 @@ export class StandaloneProxy {
     await saveRunRecord(directory, this.#standalone);
     this.#standalone = { ...this.#standalone, dataDir: chooseCaddyDataDir(directory, environment) };
     const { dest } = this.#describe();
-    this.#savedConfig = new SavedConfig(dest, directory, this.#formatIdleConfig());
+    this.#savedConfig = new SavedConfig(dest, directory, this.#formatIdleConfig(), isPending);
     this.#standalone = { ...this.#standalone, saveStatus: this.#savedConfig };
     if (await this.#savedConfig.open((text) => this.#relocate(text, previousDirs)))
       log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');

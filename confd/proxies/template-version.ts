@@ -23,7 +23,7 @@ export interface TemplateVersion {
   readonly checker: CombinationChecker | undefined;
 }
 
-export interface RenderContext {
+export interface VersionContext {
   readonly proxy: ProxyOptions;
   readonly dest: string;
   readonly settings: ProxyTemplateSettings;
@@ -38,7 +38,7 @@ export interface RenderedRoutes {
 
 export function renderVersion(
   { base, features, includes, countsFile, checker }: TemplateVersion,
-  { proxy, dest, settings, files }: RenderContext,
+  { proxy, dest, settings, files }: VersionContext,
   ...[keys, inputs]: Parameters<CompiledTemplate['render']>
 ): RenderedRoutes & { readonly output: ReturnType<CompiledTemplate['render']> } {
   const { routes } = inputs;

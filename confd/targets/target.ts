@@ -95,10 +95,7 @@ export async function createParentDirectory(dest: string): Promise<void> {
  * followed and counts as different.
  */
 export async function inspectTarget(resource: TargetSpec, desired: Buffer | undefined): Promise<TargetState> {
-  const [state, reloadPending] = await Promise.all([
-    readTarget(resource, desired),
-    hasMarker(resource.dest, 'pending'),
-  ]);
+  const [state, reloadPending] = await Promise.all([readTarget(resource, desired), isReloadPending(resource.dest)]);
   return { ...state, reloadPending };
 }
 
@@ -249,6 +246,8 @@ export async function removeTarget(dest: string): Promise<void> {
 }
 
 export const hasMarker = (dest: string, marker: Marker): Promise<boolean> => exists(getMarkerPath(dest, marker));
+
+export const isReloadPending = (dest: string): Promise<boolean> => hasMarker(dest, 'pending');
 
 /** Durable after {@link syncDirectory}. */
 export async function createMarker(dest: string, marker: Marker): Promise<void> {

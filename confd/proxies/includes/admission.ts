@@ -4,7 +4,7 @@ import { ALL_HOSTS, GLOBAL, type IncludeFiles, type IncludeTexts } from './inclu
 /** Resolves with the proxy's complaint, if it has one. Rejects if the check reaches no verdict. */
 export type IncludeCheck = (texts: IncludeTexts) => Promise<string | undefined>;
 
-export interface Admission {
+export interface AdmittedIncludes {
   readonly accepted: IncludeTexts;
   /** Why each include differs from its file. */
   readonly rejections: ReadonlyMap<string, string>;
@@ -18,7 +18,11 @@ const listChanged = (previous: IncludeTexts, { texts, errors }: Candidates): str
   );
 
 /** Tries all changes at once, because they may depend on each other, and then ever smaller parts. Rejects without a verdict. */
-export async function admitChanges(previous: IncludeTexts, files: Candidates, check: IncludeCheck): Promise<Admission> {
+export async function admitChanges(
+  previous: IncludeTexts,
+  files: Candidates,
+  check: IncludeCheck,
+): Promise<AdmittedIncludes> {
   const { texts, errors } = files;
   const rejections = new Map(errors);
   let accepted = previous;
@@ -39,7 +43,7 @@ export async function admitChanges(previous: IncludeTexts, files: Candidates, ch
   return { accepted, rejections };
 }
 
-export function rejectChanges(previous: IncludeTexts, files: Candidates, reason: string): Admission {
+export function rejectChanges(previous: IncludeTexts, files: Candidates, reason: string): AdmittedIncludes {
   const changed = listChanged(previous, files).map((name): [string, string] => [name, reason]);
   return { accepted: previous, rejections: new Map([...files.errors, ...changed]) };
 }

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { RoutedSite, SiteRoute } from '../../templates/sources/routes.ts';
-import { type Admission, admitChanges, type IncludeCheck, rejectChanges } from './admission.ts';
+import { type AdmittedIncludes, admitChanges, type IncludeCheck, rejectChanges } from './admission.ts';
 import type { HistoryFile } from './history-file.ts';
 import {
   type IncludeFiles,
@@ -42,7 +42,7 @@ export interface IncludeStoreDeps {
   readonly log: Logger;
 }
 
-interface Review extends Admission {
+interface Review extends AdmittedIncludes {
   readonly files: IncludeFiles;
   readonly ignored: readonly string[];
   /** Why the checks reached no verdict. */

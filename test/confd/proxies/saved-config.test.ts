@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { writeLookupFile } from '../../../confd/proxies/haproxy/lookup-files.ts';
 import { SavedConfig } from '../../../confd/proxies/saved-config.ts';
-import { createMarker } from '../../../confd/targets/target.ts';
+import { createMarker, isReloadPending } from '../../../confd/targets/target.ts';
 import { createTempDirFactory } from '../../ctl/temp-dirs.ts';
 
 const createDir = createTempDirFactory();
@@ -13,7 +13,7 @@ async function openSaved() {
   const [stateDir, runDir] = [await createDir(), await createDir()];
   const [saved, live] = [join(stateDir, 'haproxy.cfg'), join(runDir, 'haproxy.cfg')];
   await writeFile(saved, writeLookupFile(saved, 'old table', 'map'));
-  const config = new SavedConfig(live, stateDir, 'idle');
+  const config = new SavedConfig(live, stateDir, 'idle', isReloadPending);
   expect(await config.open((text) => text)).toBe(true);
   return { config, saved, live };
 }
