@@ -72,8 +72,9 @@ export class EntranceClient {
   ): Promise<InstanceIdentity> {
     const method = isUpload ? 'POST' : 'GET';
     const headers = isUpload ? { 'content-length': UPLOAD.length } : {};
+    if (connection === 'http2') this.#offersHttp2 ??= await this.#negotiate(signal);
     const { outgoing, response } =
-      connection === 'http2' && (this.#offersHttp2 ??= await this.#negotiate(signal))
+      connection === 'http2' && this.#offersHttp2
         ? this.#openHttp2({ ':method': method, ':path': path, ...headers }, signal)
         : this.#openHttp1({ method, path, headers, signal, agent: connection === 'new' ? false : this.#agent });
     outgoing.on('error', () => {});

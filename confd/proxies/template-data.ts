@@ -60,7 +60,7 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
   const secured = new Set(httpsHosts);
   const mainFile = settings.name === 'nginx' && standalone === undefined ? readFileOrEmpty(MAIN_FILE) : undefined;
   const listGrpcSites = (): ProxySite[] =>
-    sites.filter((site) => site.routes.some(({ options }) => options && options.grpc));
+    sites.filter((site) => site.routes.some(({ options }) => options !== false && options.grpc));
   return {
     runDir: standalone?.runDir ?? '',
     dataDir: standalone?.dataDir ?? '',
