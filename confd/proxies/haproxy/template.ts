@@ -16,6 +16,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
 
@@ -42,10 +43,11 @@ function formatAliasRemoval({ isCopy }: TemplateOptions): string {
 }
 
 /** Sets the client's address and scheme. Before version 2.5, the address outlives the request, so it is reset first. */
-function formatForwarding({ trustedProxies }: TemplateOptions): string {
-  const scheme = `
+function formatForwarding({ trustedProxies }: TemplateOptions, { requestRules }: FreshConnections): string {
+  const scheme = `${requestRules}
+  acl over_tls ssl_fc
   http-request set-var(txn.scheme) str(http)
-  http-request set-var(txn.scheme) str(https) if { ssl_fc }`;
+  http-request set-var(txn.scheme) str(https) if over_tls`;
   if (trustedProxies.length === 0) return scheme;
   const hops = [
     'var(sess.peer) -m ip',
@@ -109,6 +111,7 @@ export function formatHaproxyTemplate(options: TemplateOptions): string {
   const { httpPort, httpsPort, hasIpv6, hasAccessLog, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
   const bind = (port: number): string => (hasIpv6 ? `bind :::${port} v4v6` : `bind :${port}`);
   const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
+  const fresh = formatFreshConnections(options);
   // Only Debian provides /dev/log inside the chroot.
   const log = socket === DEBIAN_SOCKET ? '/dev/log' : 'stdout format short';
   // Loading the HTTP client's CAs adds 0.1 s to each check and reload. Only a user's global directives can use it.
@@ -171,7 +174,7 @@ frontend routes
 {{- /* This timeout also ends a silent streaming call, and cannot be set per route. */}}
 {{- with .LongestGrpcTimeout}}
   timeout client {{.}}
-{{- end}}${formatForwarding(options)}
+{{- end}}${fresh.connectionRule}${formatForwarding(options, fresh)}
   acl probe var(txn.probe) -m found
   http-request set-var(txn.probe) int(1) if METH_OPTIONS { src 127.0.0.1 } { req.fhdr(${PROBE_HEADER}) -m found }
   http-request set-log-level silent if probe
@@ -200,7 +203,7 @@ frontend routes
   http-request set-header X-Forwarded-For %[req.hdr(x-real-ip)]
   http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
   http-request set-header X-Forwarded-Host %[req.fhdr(host)]
-${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}${since('2.6', 'http-after-response set-header Connection close if { stopping } !{ status 101 }')}
+${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}${since('2.6', 'http-after-response set-header Connection close if { stopping } !{ status 101 }')}${fresh.selection}
   use_backend probe if probe
 {{- with .RouteMap}}
   use_backend '%[str(/),concat(,txn.site),concat(,txn.path),map_beg("{{.}}",not_found)]'
@@ -209,7 +212,7 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-h
 {{- end}}
   use_backend not_found if {{template "host" .}}
 {{- end}}{{end}}
-  default_backend not_found
+  default_backend not_found${fresh.backend}
 
 backend probe
 {{- with .RouteMap}}

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { PROXY_NAMES } from '../../../confd/proxies/common/settings.ts';
-import { renderSample } from './sample-sites.ts';
+import { renderSample, type Sample } from './sample-sites.ts';
 
 const DEBIAN_VERSIONS = { nginx: '1.22.1', haproxy: '2.6.12', caddy: '2.6.2' };
 const PLAIN = { web: ['shop.example.com'] };
@@ -32,6 +32,15 @@ describe('HAProxy', () => {
     ['3.0.11', PLAIN, 'alpn h2,http/1.1'],
   ])('%s with %j offers %s', (version, services, alpn) => {
     expect(/alpn \S+/.exec(renderSample('haproxy', { version, services }))?.[0]).toBe(alpn);
+  });
+
+  it('passes unsafe requests to itself only where it has to, and where no file would notice', () => {
+    const isUsed = (sample: Partial<Sample>) =>
+      renderSample('haproxy', { version: '2.8.5', services: PLAIN, ...sample }).includes('fresh_connection');
+    expect(isUsed({})).toBe(true);
+    expect(isUsed({ version: '3.0.11' })).toBe(false);
+    expect(isUsed({ isCopy: true })).toBe(false);
+    expect(isUsed({ files: { 'all-hosts': 'http-request redirect scheme https unless { ssl_fc }' } })).toBe(false);
   });
 
   it('runs its session rule before the request rules, which HAProxy 3.4 otherwise warns of', () => {

@@ -106,13 +106,14 @@ async function checkHangingRequests(site: Site, protocol: ClientProtocol): Promi
   expect(await Promise.all(results)).toEqual(calls.map(([name]) => [name, 1]));
 }
 
-/** HAProxy leaves it to the client to retry, unless the request is the first on its connection. */
+/** HAProxy leaves it to the client to retry a safe request, unless it is the first on its connection. */
 const SILENT_CLOSE: Limit = {
   text: 'closes a reused client connection instead of answering 502',
   appliesTo: (build) => isBefore(build, 'haproxy', '3.0'),
 };
 /** HAProxy 2.2 also closes a new client connection if the instance resets its own. */
 const hidesResets = (build: Build): boolean => isBefore(build, 'haproxy', '2.3');
+const isSafe = ({ method = 'GET' }: Call): boolean => ['GET', 'HEAD'].includes(method);
 const predictDrop = (isSilent: boolean): Outcome['status'] => (isSilent ? 'socket hang up' : 502);
 
 function retriesBody(build: Build, { method, body, isChunked }: Call): boolean {
@@ -138,7 +139,7 @@ const listRetryRows = (protocol: ClientProtocol): Row[] => [
     ([name, call]): Row => ({
       name: `delivers a dropped ${name} once`,
       instances: 2,
-      limits: [SILENT_CLOSE],
+      limits: isSafe(call) ? [SILENT_CLOSE] : [],
       async run(site, { build }, isLimited) {
         for (const url of ['/drop?new', '/reset?new', '/drop?reused', '/reset?reused']) {
           const connection = await warmUp(site, protocol);
@@ -585,6 +586,28 @@ const listAccessLines = ({ output }: Rig, method: string, host = ''): string[] =
   output.filter((line) => line.includes(method) && line.includes(host));
 
 const LOGGING: Row[] = [
+  {
+    name: 'treats a POST on a reused client connection like any other request',
+    protocol: 'HTTPS',
+    async run(site, rig) {
+      const call = { method: 'POST', body: SMALL, localAddress: '127.0.0.9' };
+      for (const [protocol, scheme] of [
+        ['HTTP/1.1', 'http'],
+        ['HTTPS', 'https'],
+      ] as const) {
+        const connection = { ...call, ...site.connect(protocol) };
+        for (const _ of range(2)) expect(await site.send(`/?${scheme}`, connection)).toEqual(succeed(call));
+        const [first, second] = site.listDeliveries(`/?${scheme}`).map(({ request }) => request.headers);
+        expect(second).toEqual(first);
+        expect(second).toMatchObject({ 'x-forwarded-proto': scheme, 'x-real-ip': call.localAddress });
+        expect(await site.readStatus(`/drop?${scheme}`, connection)).toBe(502);
+      }
+      const listLines = () =>
+        listAccessLines(rig, 'POST', site.host).filter((line) => !/error/.test(line) || /access/.test(line));
+      await eventually(() => listLines().filter((line) => line.includes('/drop'))).toHaveLength(2);
+      expect(listLines()).toHaveLength(6);
+    },
+  },
   {
     name: 'logs the host, route, instance, status and duration of each request, and no probe',
     routes: (host) => [`${host}/api`],

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { Agent, request as httpRequest, type OutgoingHttpHeaders } from 'node:http';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
-import { request as httpsRequest } from 'node:https';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { Readable, Writable } from 'node:stream';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { onTestFinished } from 'vitest';
@@ -19,6 +19,8 @@ export interface Call {
   /** Sends the body without a length. */
   readonly isChunked?: boolean;
   readonly protocol?: Protocol;
+  /** Not for HTTP/2. */
+  readonly localAddress?: string;
   /** Keeps requests on one connection. See {@link Visitor.connect}. */
   readonly agent?: Agent | ClientHttp2Session;
 }
@@ -53,7 +55,7 @@ export class Visitor {
   /** Sends the headers. The caller writes and ends the body. */
   open(
     path: string,
-    { method = 'GET', headers, protocol = 'HTTP/1.1', agent }: Call = {},
+    { method = 'GET', headers, protocol = 'HTTP/1.1', agent, localAddress }: Call = {},
     hasNoBody = false,
   ): Exchange {
     let text = '';
@@ -75,7 +77,7 @@ export class Visitor {
       }
       // With `Connection: close`, which is the default without an agent, proxies take different code paths than for browsers.
       const all = { host: this.host, connection: 'keep-alive', ...headers };
-      const options = { method, path, headers: all, agent: agent instanceof Agent && agent };
+      const options = { method, path, headers: all, localAddress, agent: agent instanceof Agent && agent };
       const call =
         protocol === 'HTTPS'
           ? httpsRequest({ ...this.#tls, ...options })
@@ -105,9 +107,9 @@ export class Visitor {
   }
 
   /** Returns the settings that keep calls on one connection, and therefore on one of the proxy's workers. */
-  connect(protocol: 'HTTP/1.1' | 'HTTP/2' = 'HTTP/1.1'): Call {
+  connect(protocol: Protocol = 'HTTP/1.1'): Call {
     if (protocol === 'HTTP/2') return { protocol, agent: this.connectHttp2() };
-    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const agent = new (protocol === 'HTTPS' ? HttpsAgent : Agent)({ keepAlive: true, maxSockets: 1 });
     onTestFinished(() => agent.destroy());
     return { protocol, agent };
   }

@@ -1,0 +1,49 @@
+/**
+ * If an instance drops any request but the first on a client's connection, HAProxy before 3.0 closes that connection silently.
+ * A browser then repeats the request on each of its other connections. These versions therefore pass every unsafe request to
+ * themselves over a new loopback connection, where it is the first, and so gets 502, a log line and a count.
+ */
+import { isAtLeast } from '../common/build.ts';
+import { type TemplateOptions, toSeconds } from '../common/setup.ts';
+
+/** Marks the connections that start with a PROXY header, which carries the client's address and the port that it used. */
+const OWN_ADDRESS = '127.0.82.79';
+/** The second pass would describe the loopback connection. */
+const CONNECTION_FETCHES = /\b(?:ssl_[cf]|fc_|so_(?:id|name)|http_first_req)/;
+
+export const readsConnection = (include: string): boolean => CONNECTION_FETCHES.test(include);
+
+export interface FreshConnections {
+  readonly connectionRule: string;
+  /** These precede all other request rules, which the second pass applies. */
+  readonly requestRules: string;
+  readonly selection: string;
+  readonly backend: string;
+}
+
+export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: TemplateOptions): FreshConnections {
+  // A copy's own directives may read the connection. Only Linux answers on the whole loopback range.
+  const isUsed = !isAtLeast(build, '3.0') && !isCopy && process.platform === 'linux';
+  const wrap = (text: string): string => (isUsed ? `{{if not .ReadsConnection}}${text}{{end}}` : '');
+  return {
+    connectionRule: wrap(`
+  tcp-request connection expect-proxy layer4 if { dst ${OWN_ADDRESS} } { src 127.0.0.0/8 }`),
+    // gRPC needs HTTP/2 throughout, and a worker that is stopping may have nobody to connect to.
+    requestRules: wrap(`
+  acl at_risk var(txn.at_risk) -m found
+  http-request set-var(txn.at_risk) int(1) if !{ method GET HEAD OPTIONS } !{ http_first_req } !{ stopping } !{ req.hdr(content-type) -m beg application/grpc }
+  http-request allow if at_risk
+  acl over_tls dst_port ${httpsPort}`),
+    selection: wrap(`
+  use_backend fresh_connection if at_risk`),
+    // The second pass applies the route's timeouts, and writes the log line.
+    backend: wrap(`
+
+backend fresh_connection
+  option abortonclose
+  timeout server ${toSeconds(Number.POSITIVE_INFINITY)}
+  timeout tunnel ${toSeconds(Number.POSITIVE_INFINITY)}
+  http-response set-log-level silent
+  server self ${OWN_ADDRESS}:${httpPort} send-proxy-v2 observe none`),
+  };
+}
