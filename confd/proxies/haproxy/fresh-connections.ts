@@ -10,14 +10,19 @@ import { type TemplateOptions, toSeconds } from '../common/setup.ts';
 const OWN_ADDRESS = '127.0.82.79';
 /** The second pass would describe the loopback connection. */
 const CONNECTION_FETCHES = /\b(?:ssl_[cf]|fc_|so_(?:id|name)|http_first_req)/;
+/** The most common of them has an equivalent that holds in both passes. */
+const TLS_CONDITION = String.raw`\{[ \t]+ssl_fc[ \t]+\}`;
 
-export const readsConnection = (include: string): boolean => CONNECTION_FETCHES.test(include);
+export const readsConnection = (include: string): boolean =>
+  CONNECTION_FETCHES.test(include.replaceAll(new RegExp(TLS_CONDITION, 'g'), ''));
 
 export interface FreshConnections {
   readonly connectionRule: string;
   /** These precede all other request rules, which the second pass applies. */
   readonly requestRules: string;
   readonly selection: string;
+  /** Writes the include file that is the dot. */
+  readonly include: string;
   readonly backend: string;
 }
 
@@ -36,6 +41,7 @@ export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: T
   acl over_tls dst_port ${httpsPort}`),
     selection: wrap(`
   use_backend fresh_connection if at_risk`),
+    include: isUsed ? `{{regexReplaceAll ${JSON.stringify(TLS_CONDITION)} . "{ dst_port ${httpsPort} }"}}` : '{{.}}',
     // The second pass applies the route's timeouts, and writes the log line.
     backend: wrap(`
 

@@ -230,11 +230,11 @@ backend {{.Upstream}}
   http-request deny deny_status 400 unless { path,concat(/) -m beg {{.Path}}/ }
 {{- end}}
 {{- if $}}{{range $site.Includes}}
-{{.}}
+${fresh.include}
 {{- end}}{{end}}
 {{- $options := and $ .Options}}
 {{- with $options}}{{range .Includes}}
-{{.}}
+${fresh.include}
 {{- end}}
 {{- with .Timeout}}
   timeout server {{.}}

@@ -40,7 +40,8 @@ describe('HAProxy', () => {
     expect(isUsed({})).toBe(true);
     expect(isUsed({ version: '3.0.11' })).toBe(false);
     expect(isUsed({ isCopy: true })).toBe(false);
-    expect(isUsed({ files: { 'all-hosts': 'http-request redirect scheme https unless { ssl_fc }' } })).toBe(false);
+    expect(isUsed({ files: { 'all-hosts': 'http-request redirect scheme https unless { ssl_fc }' } })).toBe(true);
+    expect(isUsed({ files: { 'all-hosts': 'http-request set-header X-Name %[ssl_fc_sni]' } })).toBe(false);
   });
 
   it('runs its session rule before the request rules, which HAProxy 3.4 otherwise warns of', () => {

@@ -33,7 +33,7 @@ export interface Needs {
   /** Shortens the response timeout to one second. */
   readonly hasShortTimeout?: boolean;
   /** The host's include file. */
-  readonly include?: Readonly<Record<ProxyName, string>>;
+  readonly include?: Partial<Record<ProxyName, string>>;
 }
 
 /** A row's own host, and its instances, which run on a {@link FarHost}. */

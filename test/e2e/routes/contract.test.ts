@@ -589,6 +589,7 @@ const LOGGING: Row[] = [
   {
     name: 'treats a POST on a reused client connection like any other request',
     protocol: 'HTTPS',
+    include: { haproxy: 'http-request set-header X-Secure 1 if { ssl_fc }\n' },
     async run(site, rig) {
       const call = { method: 'POST', body: SMALL, localAddress: '127.0.0.9' };
       for (const [protocol, scheme] of [
