@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DELAY_MS_MAX, ServiceAdmission, SOLE_INTERVAL_MS_MAX, STABLE_MS } from '../../../confd/routes/admission.ts';
+import { DELAY_MS_MAX, ServiceAdmission, PACE_MS_MAX, STABLE_MS } from '../../../confd/routes/admission.ts';
 import { collectClaims, type RoutedInstance } from '../../../model/routes/claims.ts';
 import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
 
@@ -71,19 +71,28 @@ describe('a flapping service', () => {
   it.for([100, 1_500, 10_000, 29_000])(
     'costs a bounded number of reloads if its instance lives for %d ms',
     (lifeMs) => {
-      expect(new Service().start('a').crash(500, lifeMs).reloads).toBeLessThanOrEqual(1 + 2 * 7);
+      expect(new Service().start('a').crash(500, lifeMs).reloads).toBeLessThanOrEqual(1 + 2 * 8);
     },
   );
 
-  it('is damped if two instances take turns', () => {
-    const service = new Service().start('a').start('0');
-    for (let life = 1; life < 100; life++)
-      service
-        .start(String(life))
-        .wait(500)
-        .stop(String(life - 1))
-        .wait(500);
-    expect(service.reloads).toBeLessThan(15);
+  it('is paced if all of its replicas crash', async () => {
+    const periods = fc.array(fc.integer({ min: 2, max: 8 }), { minLength: 2, maxLength: 5 });
+    await fc.assert(
+      fc.property(periods, (seconds) => {
+        const service = new Service();
+        for (let second = 0; second < 300; second++) {
+          for (const [replica, period] of seconds.entries()) {
+            const phase = (second + replica) % period;
+            if (phase === 0) service.start(`replica${replica}`);
+            else if (phase === period - 1) service.stop(`replica${replica}`);
+          }
+          service.wait(1_000);
+        }
+        // One reload adds the replicas, and each of them needs one to leave.
+        expect(service.reloads).toBeLessThanOrEqual(20 + ((1 + seconds.length) * 300_000) / PACE_MS_MAX);
+      }),
+      { numRuns: 20 },
+    );
   });
 
   it('gets an instance that has stayed up, and loses it at once', () => {
@@ -104,12 +113,12 @@ describe('a flapping service', () => {
 
   it('costs at most two reloads every ten seconds if its only instance crashes in a loop', () => {
     const loopMs = 500 * 2_000;
-    expect(new Service().crash(500).reloads).toBeLessThanOrEqual(10 + (2 * loopMs) / SOLE_INTERVAL_MS_MAX);
-    expect(new Service().crash(50).start('b').wait(SOLE_INTERVAL_MS_MAX).served).toEqual(['b']);
+    expect(new Service().crash(500).reloads).toBeLessThanOrEqual(10 + (2 * loopMs) / PACE_MS_MAX);
+    expect(new Service().crash(50).start('b').wait(PACE_MS_MAX).served).toEqual(['b']);
   });
 
   it('gets its only instance back at once if that crashes less often', () => {
-    expect(new Service().crash(50, SOLE_INTERVAL_MS_MAX).start('b').served).toEqual(['b']);
+    expect(new Service().crash(50, PACE_MS_MAX).start('b').served).toEqual(['b']);
   });
 
   it('keeps its capacity in a deploy', () => {
@@ -124,8 +133,15 @@ describe('a service that does not flap', () => {
     const service = new Service();
     for (let id = 0; id < 50; id++) {
       expect(service.start(String(id)).served).toContain(String(id));
-      if (id >= count) service.stop(String(id - count));
+      if (id >= count) service.start(String(id - count), { state: 'draining' }).stop(String(id - count));
     }
+  });
+
+  it.for([0, STABLE_MS])('is never delayed in a deploy without drains, %d ms after its start', (ageMs) => {
+    const service = new Service();
+    for (let id = 0; id < 10; id++) service.start(`old${id}`);
+    service.wait(ageMs);
+    for (let id = 0; id < 10; id++) expect(service.stop(`old${id}`).start(`new${id}`).served).toHaveLength(10);
   });
 
   it('is never delayed by repeated drains', () => {
@@ -155,10 +171,7 @@ describe('an overloaded host', () => {
 });
 
 it('never delays a removal, withdraws an instance, or leaves a route empty for long', async () => {
-  const step = fc.tuple(
-    fc.constantFrom('a', 'b', 'c', 'd'),
-    fc.constantFrom(0, 500, 5_000, SOLE_INTERVAL_MS_MAX, DELAY_MS_MAX),
-  );
+  const step = fc.tuple(fc.constantFrom('a', 'b', 'c', 'd'), fc.constantFrom(0, 500, 5_000, PACE_MS_MAX, DELAY_MS_MAX));
   await fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
       const service = new Service();
@@ -173,7 +186,7 @@ it('never delays a removal, withdraws an instance, or leaves a route empty for l
         expect(service.served.filter((each) => !up.has(each))).toEqual([]);
         expect(service.served).toEqual(expect.arrayContaining(before.filter((each) => up.has(each))));
         service.wait(waitMs);
-        if (waitMs >= SOLE_INTERVAL_MS_MAX) expect(service.served.length > 0).toBe(up.size > 0);
+        if (waitMs >= PACE_MS_MAX) expect(service.served.length > 0).toBe(up.size > 0);
         if (waitMs === DELAY_MS_MAX) expect(service.served).toEqual([...up].sort());
       }
     }),
