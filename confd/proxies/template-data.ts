@@ -7,7 +7,7 @@ import type { RouteSource } from '../templates/sources/routes.ts';
 import { listHttpsHosts } from './caddy/https-hosts.ts';
 import { listRequestHeaders as listCaddyHeaders } from './caddy/request-headers.ts';
 import type { ChallengeData } from './common/challenge.ts';
-import { listAllAliases } from './common/header-aliases.ts';
+import { planAliasRemoval } from './common/header-aliases.ts';
 import { formatTrie, groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
@@ -112,11 +112,9 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
       return canRemoveAliases(includes.texts.values(), mainFile ?? '');
     },
     get headerAliases() {
-      return listAllAliases(includes.texts.values(), listCaddyHeaders);
-    },
-    get aliasPattern() {
-      const aliases = listAllAliases(includes.texts.values(), listHaproxyHeaders);
-      return aliases.length === 0 ? '' : formatTrie(aliases);
+      const listHeaders = settings.name === 'caddy' ? listCaddyHeaders : listHaproxyHeaders;
+      const { names, isBlanket } = planAliasRemoval(includes.texts.values(), listHeaders);
+      return { names, isBlanket, pattern: names.length === 0 ? '' : formatTrie(names) };
     },
     get readsConnection() {
       return includes.texts.entries().some(([name, text]) => name !== GLOBAL && readsConnection(text));

@@ -35,7 +35,7 @@ it('docs/https.md gets a certificate from a test CA', async (context) => {
       // HAProxy logs to standard output.
       'roster confd': {
         background: { 'roster confd': "rosterctl certificate list | grep ' valid$'" },
-        expectedOutput: /GET https:\/\/shop\.example\.com\//,
+        expectedOutput: /routes~ .* \{shop\.example\.com\} "GET /,
       },
       'rosterctl certificate list': {
         expectedOutput:

@@ -98,8 +98,11 @@ function formatGlobalOptions({ build, trustedProxies, maxTimeoutMs }: TemplateOp
 
 /** The directives of a copy may set headers whose aliases nothing removes. */
 function formatAliasRemoval({ isCopy }: TemplateOptions): string {
-  const all = '\n\t\trequest_header -*_*';
-  return isCopy ? all : `{{range .HeaderAliases}}\n\t\trequest_header -{{.}}{{else}}${all}{{end}}`;
+  const blanket = '\n\t\trequest_header -*_*\n\t\trequest_header -*.*';
+  return `
+{{- with .HeaderAliases}}{{range .Names}}
+		request_header -{{.}}
+{{- end}}{{end}}${isCopy ? blanket : `{{if or (not $) .HeaderAliases.IsBlanket}}${blanket}{{end}}`}`;
 }
 
 const OCTET = '(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])';

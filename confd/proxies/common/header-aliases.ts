@@ -1,14 +1,15 @@
 /**
- * CGI, WSGI and Rack give `Remote_User` and `Remote-User` the same name, so a client could use the first to forge the second.
- * Such an alias is removed for every header that the proxy sets or removes. Other headers may have underscores.
+ * CGI, WSGI and Rack give `Remote_User` and `Remote-User` the same name, and PHP also `Remote.User`, so a client could use one to
+ * forge another. Such an alias is removed for every header that the proxy sets or removes. Other headers are forwarded.
  */
 import { REMOVED_HEADERS } from './setup.ts';
 
-/** Each separator doubles the number of aliases. */
+/** Each separator multiplies the number of aliases. */
 const SEPARATORS_MAX = 6;
 /** Every request is tested against each alias. */
-const ALIASES_MAX = 512;
-const LITERAL_NAME = /^[\w-]{1,100}$/;
+const ALIASES_MAX = 1_024;
+const LITERAL_NAME = /^[\w.-]{1,100}$/;
+const SEPARATOR = /[-_.]/;
 
 /** What the templates, or the proxies themselves, set or remove. */
 export const OWN_HEADERS: readonly string[] = [
@@ -19,29 +20,42 @@ export const OWN_HEADERS: readonly string[] = [
   ...['For', 'Host', 'Prefix', 'Proto'].map((name) => `X-Forwarded-${name}`),
   ...REMOVED_HEADERS,
 ];
+/** These stay even if a file sets an alias of theirs. */
+const ESSENTIAL_HEADERS = new Set([...OWN_HEADERS, 'Content-Type'].map((name) => name.toLowerCase()));
 
 /** Stands for the headers of a directive that computes their names. */
 export const ANY_HEADER = '*';
 
-/** Whether {@link listAliases} covers the header. If not, the proxy has to remove every header with an underscore. */
+/** Whether {@link listAliases} covers the header. If not, the proxy has to remove every header that could be an alias. */
 export const hasKnownAliases = (name: string): boolean =>
-  LITERAL_NAME.test(name) && name.split(/[-_]/).length <= SEPARATORS_MAX + 1;
+  LITERAL_NAME.test(name) && name.split(SEPARATOR).length <= SEPARATORS_MAX + 1;
 
-/** Returns the lowercase spellings that have an underscore. */
-export function listAliases(names: readonly string[]): string[] {
-  const spellings = names.filter(hasKnownAliases).flatMap((name) => {
-    const [first = '', ...words] = name.toLowerCase().split(/[-_]/);
-    return words.reduce((starts, word) => starts.flatMap((start) => [`${start}-${word}`, `${start}_${word}`]), [first]);
+const isPlain = (name: string): boolean => !/[_.]/.test(name);
+
+/** Returns the lowercase spellings with any of `separators`. A name that has only hyphens is not its own alias. */
+export function listAliases(names: readonly string[], separators: readonly string[]): string[] {
+  const aliases = names.filter(hasKnownAliases).flatMap((original) => {
+    const name = original.toLowerCase();
+    const [first = '', ...words] = name.split(SEPARATOR);
+    const extend = (starts: string[], word: string): string[] =>
+      starts.flatMap((start) => separators.map((separator) => start + separator + word));
+    return words
+      .reduce(extend, [first])
+      .filter((each) => !isPlain(each) || (each !== name && !ESSENTIAL_HEADERS.has(each)));
   });
-  return [...new Set(spellings)].filter((name) => name.includes('_')).sort();
+  return [...new Set(aliases)].sort();
 }
 
-/**
- * For a proxy that removes aliases before any include file applies. Returns none if it has to remove every header with an
- * underscore.
- */
-export function listAllAliases(texts: Iterable<string>, listHeaders: (text: string) => string[]): string[] {
-  const names = [...new Set([...OWN_HEADERS, ...[...texts].flatMap(listHeaders)])];
-  const aliases = names.every(hasKnownAliases) ? listAliases(names) : [];
-  return aliases.length <= ALIASES_MAX ? aliases : [];
+export type AliasRemoval = {
+  readonly names: readonly string[];
+  /** Set if every header with an underscore or a dot has to be removed too. */
+  readonly isBlanket: boolean;
+};
+
+/** For a proxy that removes aliases before any include file applies. */
+export function planAliasRemoval(texts: Iterable<string>, listHeaders: (text: string) => string[]): AliasRemoval {
+  const headers = [...new Set([...OWN_HEADERS, ...[...texts].flatMap(listHeaders)])];
+  const aliases = listAliases(headers, ['-', '_', '.']);
+  const isBlanket = !headers.every(hasKnownAliases) || aliases.length > ALIASES_MAX;
+  return { names: isBlanket ? aliases.filter(isPlain).slice(0, ALIASES_MAX) : aliases, isBlanket };
 }

@@ -29,14 +29,18 @@ export interface FreshConnections {
 export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: TemplateOptions): FreshConnections {
   // A copy's own directives may read the connection. Only Linux answers on the whole loopback range.
   const isUsed = !isAtLeast(build, '3.0') && !isCopy && process.platform === 'linux';
+  // An old worker of these versions never closes its idle connections, so it passes their last request to the current worker. If
+  // there is none, it closes the connection. Later versions close idle connections, and serve such a request themselves.
+  const keepsIdleClients = !isAtLeast(build, '2.4');
   const wrap = (text: string): string => (isUsed ? `{{if not .ReadsConnection}}${text}{{end}}` : '');
   return {
     connectionRule: wrap(`
   tcp-request connection expect-proxy layer4 if { dst ${OWN_ADDRESS} } { src 127.0.0.0/8 }`),
-    // gRPC needs HTTP/2 throughout, and a worker that is stopping may have nobody to connect to.
+    // gRPC needs HTTP/2 throughout.
     requestRules: wrap(`
   acl at_risk var(txn.at_risk) -m found
-  http-request set-var(txn.at_risk) int(1) if !{ method GET HEAD OPTIONS } !{ http_first_req } !{ stopping } !{ req.hdr(content-type) -m beg application/grpc }
+  acl grpc req.hdr(content-type) -m beg application/grpc
+  http-request set-var(txn.at_risk) int(1) if !{ http_first_req } !grpc ${keepsIdleClients ? '{ stopping } || !{ http_first_req } !grpc' : '!{ stopping }'} !{ method GET HEAD OPTIONS }
   http-request allow if at_risk
   acl over_tls dst_port ${httpsPort}`),
     selection: wrap(`
@@ -46,7 +50,7 @@ export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: T
     backend: wrap(`
 
 backend fresh_connection
-  option abortonclose
+  option abortonclose${keepsIdleClients ? '\n  errorfile 503 /dev/null' : ''}
   timeout server ${toSeconds(Number.POSITIVE_INFINITY)}
   timeout tunnel ${toSeconds(Number.POSITIVE_INFINITY)}
   http-response set-log-level silent

@@ -38,8 +38,11 @@ function formatProtocols({ build }: TemplateOptions): string {
 
 /** The directives of a copy may set headers whose aliases nothing removes. */
 function formatAliasRemoval({ isCopy }: TemplateOptions): string {
-  const all = '_ -m sub';
-  return `http-request del-header ${isCopy ? all : `{{with .AliasPattern}}'^{{.}}$' -m reg{{else}}${all}{{end}}`}`;
+  const blanket = '\n  http-request del-header _ -m sub\n  http-request del-header . -m sub';
+  return `
+{{- with .HeaderAliases}}{{with .Pattern}}
+  http-request del-header '^{{.}}$' -m reg
+{{- end}}{{end}}${isCopy ? blanket : `{{if or (not $) .HeaderAliases.IsBlanket}}${blanket}{{end}}`}`;
 }
 
 /** Sets the client's address and scheme. Before version 2.5, the address outlives the request, so it is reset first. */
@@ -194,8 +197,7 @@ frontend routes
   http-request set-var(txn.path) path,url_dec,regsub(/+,/,g),concat(/)
   http-request deny deny_status 400 unless { var(txn.path) -m beg / }
   http-request deny deny_status 400 if { path -m reg -i ${DOT_SEGMENT}(/|%2f|$) }
-  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }${CHALLENGE}${formatRedirect(options)}${GUARDS}
-  ${formatAliasRemoval(options)}
+  http-request return status 508 if { req.fhdr(cdn-loop) -m reg ${LOOP} }${CHALLENGE}${formatRedirect(options)}${GUARDS}${formatAliasRemoval(options)}
 {{- /* The connection would become a tunnel past the routes. */}}
   http-request del-header Upgrade if { req.hdr(upgrade) -m beg -i h2 }
   http-request set-header CDN-Loop "roster, %[req.fhdr(cdn-loop)]"

@@ -1,6 +1,7 @@
 /** The directives that the template shares with the locations of routes that have options. */
-import { listAliases, OWN_HEADERS } from '../common/header-aliases.ts';
+import { OWN_HEADERS } from '../common/header-aliases.ts';
 import { ATTEMPTS_MAX, REMOVED_HEADERS } from '../common/setup.ts';
+import { listNginxAliases } from './header-aliases.ts';
 
 /** By name. An empty value removes the header. */
 export type Headers = Readonly<Record<string, string>>;
@@ -18,7 +19,7 @@ export const REQUEST_HEADERS: Headers = {
   'CDN-Loop': '"roster, $http_cdn_loop"',
 };
 
-export const ALIAS_HEADERS: Headers = Object.fromEntries(listAliases(OWN_HEADERS).map((name) => [name, '""']));
+export const ALIAS_HEADERS: Headers = Object.fromEntries(listNginxAliases(OWN_HEADERS).map((name) => [name, '""']));
 
 export const formatHeaders = (headers: Headers, separator = ' '): string =>
   Object.entries(headers)

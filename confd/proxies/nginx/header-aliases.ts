@@ -10,8 +10,15 @@ const SETTERS = ['proxy_set_header', 'grpc_set_header'];
 /** Directives of modules that can change any header. */
 const SCRIPTED = /_input_headers$|_by_lua|^js_|^perl/;
 
-const changesHeaders = ({ name, children }: NginxStatement): boolean =>
-  SETTERS.includes(name) || SCRIPTED.test(name) || children.some(changesHeaders);
+/** nginx drops names with dots by itself. */
+export const listNginxAliases = (names: readonly string[]): string[] => listAliases(names, ['-', '_']);
+
+/** This includes an explicit choice to drop underscores. */
+const changesHeaders = ({ name, values, children }: NginxStatement): boolean =>
+  SETTERS.includes(name) ||
+  SCRIPTED.test(name) ||
+  (name === 'underscores_in_headers' && values[0] === 'off') ||
+  children.some(changesHeaders);
 
 /** Returns `fallback` if an `include` cannot be followed. */
 function attempt<T>(inspect: () => T, fallback: T): T {
@@ -47,7 +54,7 @@ export function removeAliases(text: string): string {
       const headers = statements.flatMap(({ name, values: [header = ''] }) =>
         name === setter ? header.toLowerCase() : [],
       );
-      return listAliases(headers).flatMap((alias) => (headers.includes(alias) ? [] : `${setter} ${alias} ""; `));
+      return listNginxAliases(headers).flatMap((alias) => (headers.includes(alias) ? [] : `${setter} ${alias} ""; `));
     });
     return removals.join('');
   };

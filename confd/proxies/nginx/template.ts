@@ -153,9 +153,8 @@ export function formatNginxTemplate(options: TemplateOptions): string {
   const noPool = isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : '';
   const pool = `{{if and .Pooled $.PoolSize}}\n  keepalive {{$.PoolSize}}; keepalive_timeout ${IDLE_TIMEOUT};{{else}}${noPool}{{end}}`;
   // The directives of a copy may set headers whose aliases nothing removes.
-  const underscores = options.isCopy
-    ? ''
-    : `{{if and $ $.AllowsUnderscores (not (in $overridden "underscores_in_headers"))}}\n  underscores_in_headers on;{{end}}`;
+  const formatUnderscores = (condition = ''): string =>
+    options.isCopy ? '' : `{{if and $ $.AllowsUnderscores${condition}}}\n  underscores_in_headers on;{{end}}`;
   // An empty path selects stderr. /dev/stdout cannot be opened if it is a socket, as it is under systemd.
   const accessLog = `{{if .RunDir}}""{{else}}${findAccessLog(build)}{{end}} roster if=$roster_logged`;
   return `${HEADER}
@@ -245,6 +244,7 @@ server {
 {{- end}}
   server_name _roster;
   ${[DEFAULTS[0], ...http2Defaults].join('; ')};
+{{- /* The default server's settings apply to the headers that precede Host. */}}${formatUnderscores()}
   set $roster_site "";
   set $roster_route "";
   ${['own', 'cookie', 'session', 'new_cookie'].map((name) => `set $roster_${name} "";`).join(' ')}
@@ -281,7 +281,7 @@ server {
   set $roster_prefix "";
   set $roster_path "";
   set $roster_upstream "";
-${defaults.join('\n')}${underscores}
+${defaults.join('\n')}${formatUnderscores(' (not (in $overridden "underscores_in_headers"))')}
   ${formatHeaders(REQUEST_HEADERS, '\n  ')}
 {{- if and $ $.RemovesAliases}}
   ${formatHeaders(ALIAS_HEADERS, '\n  ')}

@@ -90,7 +90,7 @@ describe('nginx', () => {
 
 describe('underscores in header names', () => {
   const dropsAll = (text: string) =>
-    /_ -m sub|-\*_\*/.test(text) || (/^http \{/m.test(text) && !/underscores_in/.test(text));
+    /_ -m sub|-\*_\*/.test(text) || (/^http \{/m.test(text) && !/underscores_in_headers on/.test(text));
 
   it.each([
     ['haproxy', 'http-request del-header X-Auth- -m beg'],
@@ -99,6 +99,7 @@ describe('underscores in header names', () => {
     ['caddy', 'request_header -X-Auth-*'],
     ['caddy', 'import /etc/caddy/login'],
     ['nginx', 'more_clear_input_headers X-Auth-*;'],
+    ['nginx', 'underscores_in_headers off;'],
     ['nginx', 'proxy_set_header A-B-C-D-E-F-G-H 1;'],
   ] as const)('are all dropped by %s next to: %s', (name, text) => {
     const sample = { version: DEBIAN_VERSIONS[name], services: PLAIN };

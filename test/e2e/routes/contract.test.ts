@@ -248,9 +248,9 @@ const HEADERS: Row[] = PROTOCOLS.map((protocol) => ({
   name: `forwards underscores in header names, except in aliases of the headers that it sets, over ${protocol}`,
   protocol,
   include: {
-    nginx: 'proxy_set_header X-Remote-User alice;\n',
-    haproxy: 'http-request set-header X-Remote-User alice\n',
-    caddy: 'request_header X-Remote-User alice\n',
+    nginx: 'proxy_set_header X-Remote-User alice; proxy_set_header Auth_Role "";\n',
+    haproxy: 'http-request set-header X-Remote-User alice\nhttp-request del-header Auth_Role\n',
+    caddy: 'request_header X-Remote-User alice\nrequest_header -Auth_Role\n',
   },
   limits: [
     {
@@ -259,7 +259,17 @@ const HEADERS: Row[] = PROTOCOLS.map((protocol) => ({
     },
   ],
   async run(site, _, isLimited) {
-    const aliases = ['X_Remote_User', 'x-remote_user', 'X_REAL-IP', 'X_Forwarded_For', 'X-Forwarded_Ssl', 'CDN_Loop'];
+    const aliases = [
+      'X_Remote_User',
+      'x-remote_user',
+      'X_REAL-IP',
+      'X_Forwarded_For',
+      'X-Forwarded_Ssl',
+      'CDN_Loop',
+      'X.Remote.User',
+      'X.Real-IP',
+      'Auth-Role',
+    ];
     const forged = Object.fromEntries(aliases.map((name) => [name, 'forged']));
     const headers = { 'x-amz-meta-user_id': '7', ...forged };
     expect(await site.send('/?aliases', { protocol, headers })).toEqual(OK);
@@ -522,17 +532,20 @@ const RESOURCES: Row[] = [
     },
   },
   {
-    name: 'closes the idle connections that would keep the routes from before a reload',
+    name: 'serves no idle connection with the routes from before a reload',
     profile: 'spare',
-    limits: [{ text: 'keeps them', appliesTo: (build) => isBefore(build, 'haproxy', '2.4') }],
-    async run(site, rig, isLimited) {
+    async run(site, rig) {
       const socket = connect(rig.balancer.httpPort, '127.0.0.1').on('error', () => {});
       onTestFinished(() => void socket.destroy());
       socket.write(`GET / HTTP/1.1\r\nHost: ${site.host}\r\n\r\n`);
       await once(socket, 'data');
       await addRoute(site, rig);
+      if (isBefore(rig.build, 'haproxy', '2.4')) {
+        socket.write(`GET / HTTP/1.1\r\nHost: new-${site.host}\r\n\r\n`);
+        expect(String(await once(socket, 'data'))).toMatch(/^HTTP\S+ 200/);
+      }
       // Far below the proxies' own timeouts for an idle client.
-      await expect.poll(() => socket.closed, { timeout: 30_000 }).toBe(!isLimited);
+      else await expect.poll(() => socket.closed, { timeout: 30_000 }).toBe(true);
     },
   },
   {

@@ -76,7 +76,7 @@ export class Visitor {
         return;
       }
       // With `Connection: close`, which is the default without an agent, proxies take different code paths than for browsers.
-      const all = { host: this.host, connection: 'keep-alive', ...headers };
+      const all = { connection: 'keep-alive', ...headers, host: headers?.host ?? this.host };
       const options = { method, path, headers: all, localAddress, agent: agent instanceof Agent && agent };
       const call =
         protocol === 'HTTPS'

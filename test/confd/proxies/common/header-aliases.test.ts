@@ -1,16 +1,22 @@
 import { expect, it } from 'vitest';
 import { listRequestHeaders as listCaddyHeaders } from '../../../../confd/proxies/caddy/request-headers.ts';
-import { listAliases, listAllAliases } from '../../../../confd/proxies/common/header-aliases.ts';
+import { listAliases, planAliasRemoval } from '../../../../confd/proxies/common/header-aliases.ts';
 import { listRequestHeaders as listHaproxyHeaders } from '../../../../confd/proxies/haproxy/request-headers.ts';
 
-it('lists every spelling with an underscore', () => {
-  expect(listAliases(['X-Real-IP', 'Host', 'my_user'])).toEqual(['my_user', 'x-real_ip', 'x_real-ip', 'x_real_ip']);
+it('lists every other spelling', () => {
+  expect(listAliases(['X-Real-IP', 'Host'], ['-', '_'])).toEqual(['x-real_ip', 'x_real-ip', 'x_real_ip']);
+  expect(listAliases(['Auth_User'], ['-', '_', '.'])).toEqual(['auth-user', 'auth.user', 'auth_user']);
 });
 
-it('gives up past its limit', () => {
-  const list = (count: number) => listAllAliases([''], () => Array.from({ length: count }, (_, n) => `X-${n}`));
-  expect(list(400)).toContain('x_399');
-  expect(list(512)).toEqual([]);
+it('keeps an essential header whose alias a file sets', () => {
+  expect(listAliases(['CONTENT_TYPE', 'CDN_Loop'], ['-', '_'])).toEqual(['cdn_loop', 'content_type']);
+});
+
+it('removes every underscore and dot past its limit', () => {
+  const plan = (count: number) =>
+    planAliasRemoval([''], () => ['Auth_User', ...Array.from({ length: count }, (_, n) => `X-${n}`)]);
+  expect(plan(400)).toEqual({ names: expect.arrayContaining(['x_399', 'x.399']), isBlanket: false });
+  expect(plan(512)).toEqual({ names: ['auth-user'], isBlanket: true });
 });
 
 it("finds HAProxy's request headers", () => {
