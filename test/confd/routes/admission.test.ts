@@ -161,7 +161,7 @@ describe('an overloaded host', () => {
   });
 
   it('delays the only instance of a service that flaps', () => {
-    expect(Object.assign(new Service(), { isOverloaded: true }).crash(100).reloads).toBe(6);
+    expect(Object.assign(new Service(), { isOverloaded: true }).crash(100).reloads).toBe(8);
   });
 
   it('keeps an instance that returns from a hold', () => {
