@@ -152,5 +152,7 @@ function findServiceDoubt(
   if (!isListed && servicesTruncated) return undefined;
   const applied = isListed ? services[service] : otherServices;
   if (applied !== undefined && isSameList(applied, records)) return undefined;
+  if (applied?.delayed !== undefined)
+    return { state: 'pending', reason: `${node} delays new instances to limit reloads: ${applied.delayed.join(', ')}` };
   return { state: 'pending', reason: `${dest ?? resource} on ${node} does not have the current instances yet` };
 }

@@ -47,10 +47,11 @@ it('delays the new instances of a flapping service, and says so', async (context
     await balancer.applied();
     expect(await isListed()).toBe(false);
   };
-  for (const id of 'abcde') await flap(id);
+  for (const id of 'abcdef') await flap(id);
 
   await balancer.register('web/last', ['web.localhost'], { port });
   await eventually(listDelayed).toEqual(['last']);
+  await eventually(() => balancer.ctl('route', 'list')).toContain('delays new instances');
   expect(await isListed()).toBe(false);
   await balancer.ctl('service', 'wait', 'web', '--rendered');
   expect(await isListed()).toBe(true);
