@@ -22,6 +22,9 @@ const COMPLAINT_CHARS_MAX = 500;
 
 /** Names every nested handler before the cause. */
 const CADDY_MODULE_CHAIN = /^loading .*position \d+: loading module '[^']*': provision [\w.]+: /;
+/** Names every enclosing `route` block, with its position before the cause in older versions, and after it in newer ones. */
+const CADDY_BLOCK_CHAIN =
+  /parsing caddyfile tokens for 'route': (?:\S+ - Error during parsing: (?=parsing caddyfile))?|(?<=, at \S+:\d+)(?:, at \S+:\d+)+$/g;
 const GENERATED_PART = 'the generated configuration';
 const SAMPLE_HOST = 'sample.invalid';
 
@@ -70,7 +73,7 @@ export async function checkIncludes(
   dest: string,
 ): Promise<string | undefined> {
   const render = renderSites(createIncludeSites(texts), texts, options);
-  return PROXIES[options.name].findIncludeFault?.(texts) ?? checkSample(render, options, dest, texts);
+  return PROXIES[options.name].findIncludeFault?.(texts, options.build) ?? checkSample(render, options, dest, texts);
 }
 
 /** Resolves with the directives in `texts` that the proxy says it ignores, each as `FILE:LINE: REASON`. */
@@ -188,6 +191,7 @@ function findComplaint(output: string): string {
   return line
     .replace(/^.*\[emerg\] (?:\d+#\d+: )?|^\[ALERT\].*?\) : (?:config : )?|^Error: /, '')
     .replace(CADDY_MODULE_CHAIN, '')
+    .replace(CADDY_BLOCK_CHAIN, '')
     .slice(0, COMPLAINT_CHARS_MAX);
 }
 

@@ -2,7 +2,9 @@ import { dirname, join } from 'node:path';
 import { shell } from '../../../core/util/shell-words.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile } from '../common/setup.ts';
+import { findBoundaryFault } from '../includes/boundary.ts';
 import { GLOBAL } from '../includes/include-files.ts';
+import { checkCaddyBoundary } from './boundary.ts';
 import { formatCaddyTemplate } from './template.ts';
 
 /** Caddy can exceed the default timeouts with thousands of hosts, which would block every later route change. */
@@ -25,10 +27,10 @@ export const caddy: ProxyDefinition = {
   versions: { flag: 'version', pattern: /^v?(\d+\.\d+\.\d+)/m, minimum: '2.6.2', assumed: '2.6.2' },
   stopSignal: 'SIGTERM',
   formatTemplate: formatCaddyTemplate,
-  findIncludeFault: (texts) =>
+  findIncludeFault: (texts, build) =>
     /^\s*admin\s/m.test(texts.get(GLOBAL) ?? '')
       ? '"admin" cannot be changed, because reloads depend on it'
-      : undefined,
+      : findBoundaryFault(texts, (text) => checkCaddyBoundary(text, build)),
   // Earlier versions believe the first address in the header, which the client chooses.
   findTrustRequirement: (build) => (isAtLeast(build, '2.8') ? undefined : 'Caddy 2.8 or later'),
   removeListeners: (config) => config.slice(0, config.indexOf('\nhttp://')),

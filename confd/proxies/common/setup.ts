@@ -68,7 +68,7 @@ export interface ProxyDefinition {
   describePackaged(): ProxyResource;
   describeStandalone(standalone: Standalone, build: ProxyBuild): StandaloneResource;
   /** Explains why include files cannot work as intended, although they may pass the proxy's check. */
-  findIncludeFault?(texts: IncludeTexts): string | undefined;
+  findIncludeFault?(texts: IncludeTexts, build: ProxyBuild): string | undefined;
   /** Explains why a route's files would weaken each other, although they may pass the proxy's check. */
   readonly findOptionFault?: (files: OptionFiles) => string | undefined;
   /** Names what this build lacks for `--trusted-proxies`. */

@@ -1,6 +1,8 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile, resolveSocket } from '../common/setup.ts';
+import { findBoundaryFault } from '../includes/boundary.ts';
+import { checkHaproxyBoundary } from './boundary.ts';
 import { findOptionFault } from './option-faults.ts';
 import { DEBIAN_SOCKET, formatHaproxyTemplate } from './template.ts';
 
@@ -22,6 +24,7 @@ export const haproxy: ProxyDefinition = {
   versions: { flag: '-v', pattern: /Proxy version (\d+\.\d+(?:\.\d+)?)/, minimum: '2.2', assumed: '2.6.12' },
   stopSignal: 'SIGUSR1',
   formatTemplate: formatHaproxyTemplate,
+  findIncludeFault: (texts) => findBoundaryFault(texts, checkHaproxyBoundary),
   findOptionFault,
   removeListeners: (config) => config.slice(0, config.indexOf('\ndefaults\n')),
 

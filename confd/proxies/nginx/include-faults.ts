@@ -1,9 +1,10 @@
 /** Finds mistakes in include files and snippets that `nginx -t` accepts, or crashes on. */
 import type { OptionFiles } from '../common/setup.ts';
 import { listIncludeNames } from '../common/sites.ts';
+import { findBoundaryFault } from '../includes/boundary.ts';
 import { ALL_HOSTS, GLOBAL, type IncludeTexts, isSnippetKey } from '../includes/include-files.ts';
+import { checkNginxBoundary } from './boundary.ts';
 import { listStatements, type NginxStatement, UnsupportedInclude } from './included-files.ts';
-import { endsWithDirective } from './syntax.ts';
 
 /** These would affect other hosts, or fail only once nginx reloads. */
 const RESERVED_DIRECTIVES = ['listen', 'server_name'];
@@ -17,7 +18,10 @@ type Files = ReadonlyMap<string, readonly NginxStatement[]>;
 
 function inspect(texts: IncludeTexts, findFault: (files: Files) => string | undefined): string | undefined {
   try {
-    return findFault(new Map([...texts].map(([name, text]) => [name, listStatements(text)])));
+    return (
+      findBoundaryFault(texts, checkNginxBoundary) ??
+      findFault(new Map([...texts].map(([name, text]) => [name, listStatements(text)])))
+    );
   } catch (error) {
     if (error instanceof UnsupportedInclude) return error.message;
     throw error;
@@ -33,7 +37,7 @@ export function findIncludeFault(texts: IncludeTexts): string | undefined {
     if (inherited !== undefined)
       return `move "${inherited}" to ${ALL_HOSTS}.conf, because a host's own rules would replace those in ${GLOBAL}.conf`;
     const faults = [...files].map(([name, statements]) =>
-      isSnippetKey(name) ? findSnippetFault(texts.get(name)!, statements) : findHostFault(files, name),
+      isSnippetKey(name) ? findSnippetFault(statements) : findHostFault(files, name),
     );
     return faults.find((fault) => fault !== undefined);
   });
@@ -58,8 +62,7 @@ function findOverriddenDenial(files: Files, name: string, earlier: readonly stri
   );
 }
 
-function findSnippetFault(text: string, statements: readonly NginxStatement[]): string | undefined {
-  if (!endsWithDirective(text)) return 'a ";" or a brace is missing';
+function findSnippetFault(statements: readonly NginxStatement[]): string | undefined {
   const misplaced = statements.find(({ name }) => HOST_DIRECTIVES.includes(name));
   if (misplaced !== undefined) return `"${misplaced.name}" does not work in a snippet; move it to the host's file`;
   if (statements.some(({ name }) => name === 'limit_except'))
@@ -78,7 +81,7 @@ export function findOptionFault({ texts, snippets, grpc }: OptionFiles): string 
     const faults = snippets.flatMap((snippet, at) => {
       const earlier = names.slice(0, names.indexOf(snippet));
       const isFollowed = grpc || at < snippets.length - 1;
-      const fault = findSnippetFault(texts.get(snippet)!, files.get(snippet)!);
+      const fault = findSnippetFault(files.get(snippet)!);
       return [
         fault && `${snippet}.conf: ${fault}`,
         findHiddenHeader(files, snippet, snippets.slice(0, at)),

@@ -33,9 +33,3 @@ export function parseDirectives(text: string): Directive[] {
   };
   return parseBlock().children;
 }
-
-/** Whether the text leaves nothing open that would absorb the directives after it. */
-export function endsWithDirective(text: string): boolean {
-  const marked = `${text}\nend;`;
-  return parseDirectives(marked).at(-1)?.start === text.length + 1;
-}

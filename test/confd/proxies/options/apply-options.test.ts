@@ -81,8 +81,8 @@ it.each(PROXY_NAMES)('renders the largest table of routes with options within th
 });
 
 it.each<[Record<string, string>, string]>([
-  [{ 'snippets/a': 'allow 192.0.2.1; gzip_types text/plain' }, 'is missing'],
-  [{ 'snippets/a': 'deny all; } location /x {' }, 'is missing'],
+  [{ 'snippets/a': 'allow 192.0.2.1; gzip_types text/plain' }, 'missing ";"'],
+  [{ 'snippets/a': 'deny all; } location /x {' }, 'unmatched "}"'],
   [{ 'snippets/a': 'limit_except GET { allow all; }' }, 'would skip the rules of other files'],
   [{ 'snippets/a': 'client_max_body_size 1m;' }, "move it to the host's file"],
   [{ 'snippets/a': 'location /login { return 200; }' }, 'take requests away'],
