@@ -119,7 +119,7 @@ async function expectIncludesToApply(systemd: BootedSystemd): Promise<void> {
   await expect.poll(listFailing, POLL_OPTIONS).toContain('broken.localhost.conf');
   const journal = () => systemd.run('journalctl --unit roster-confd --output cat');
   await expect.poll(journal, POLL_OPTIONS).toMatch(/unknown directive \S+auth_basci\S+ in broken\.localhost\.conf:1/);
-  await systemd.run(`rm -r /etc/confd/templates/routes.d
+  await systemd.run(`rm -r /etc/confd/templates/routes.d/*
     for name in good broken; do curl --silent --fail -X DELETE http://127.0.0.1:2379/kv//catalog/$name/1; done`);
 }
 

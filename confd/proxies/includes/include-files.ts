@@ -70,7 +70,10 @@ export async function isAbsent(path: string, wasUsed: boolean): Promise<boolean>
   return isMissing && (!wasUsed || existsSync(dirname(path)));
 }
 
-/** Rejects unless the directory can be listed in full, or {@link isAbsent}. No new file displaces one that is `inUse`. */
+/**
+ * Rejects unless the directory can be listed in full. A missing one counts as empty until it `wasUsed`, because a rename
+ * must not drop access rules. No new file displaces one that is `inUse`.
+ */
 export async function readIncludeFiles(
   directory: string,
   wasUsed: boolean,
@@ -104,8 +107,12 @@ export async function readIncludeFiles(
 
 async function listFiles(directory: string, wasUsed: boolean): Promise<string[]> {
   const all = await readdir(directory).catch(async (error: unknown) => {
-    if (await isAbsent(directory, wasUsed)) return [];
-    throw new Error(`cannot read the include files: ${toErrorMessage(error)}`, { cause: error });
+    const isMissing = await isAbsent(directory, false);
+    if (isMissing && !wasUsed) return [];
+    const reason = isMissing
+      ? `${directory} is missing (restore it, or create an empty directory to delete them)`
+      : toErrorMessage(error);
+    throw new Error(`cannot read the include files: ${reason}`, { cause: error });
   });
   return all.filter((file) => !IGNORED_FILE.test(file)).sort();
 }

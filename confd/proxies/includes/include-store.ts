@@ -131,7 +131,7 @@ export class IncludeStore {
     return {
       texts,
       errors: new Map([...blocked.keys()].map((name) => [name, 'it has no usable version'])),
-      skipped: [`${toErrorMessage(error)}; new and edited files have no effect`],
+      skipped: [`${toErrorMessage(error)}; the versions in use stay, and new and edited files have no effect`],
     };
   }
 

@@ -106,6 +106,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     if (proxy !== 'caddy') expect(output[0]).toContain('admin.t.localhost.conf:2');
 
     await rm(directory, { recursive: true });
+    await mkdir(directory);
     await eventually(() => askAll('admin.t', 'new', 'a.p')).toEqual(['web', 'web', 'web']);
     await eventually(() => balancer.ctl('failing')).toBe('No failing services reported.\n');
     await eventually(readStatus).toContain('exit 0');

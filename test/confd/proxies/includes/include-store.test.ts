@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -254,6 +254,22 @@ it('blocks a version in use that no longer passes, after a failed update or a re
   expect(await store.refresh()).toBe(includes);
   expect(await refresh(open())).toEqual({ 'a.test': 503, 'b.test': 'good' });
   expect([...(await store.refresh(true)).blocked]).toEqual(['a.test']);
+});
+
+it('keeps the versions in use while the directory is missing, also after a restart, until it is empty', async () => {
+  const { directory, open, write } = createFixture();
+  const store = open();
+  write({ 'a.test.conf': 'deny' });
+  await store.refresh();
+  renameSync(directory, `${directory}.old`);
+  for (const each of [store, open()]) {
+    expect(await refresh(each)).toEqual({ 'a.test': 'deny' });
+    expect(each.problems).toEqual([expect.stringMatching(/routes\.d is missing .*an empty directory to delete them/)]);
+  }
+  mkdirSync(directory);
+  expect([await refresh(store), store.problems]).toEqual([{}, []]);
+  rmSync(directory, { recursive: true });
+  expect([await refresh(store), store.problems]).toEqual([{}, []]);
 });
 
 it('does not take a dangling link or a missing parent for the removal of all files', async () => {
