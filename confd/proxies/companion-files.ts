@@ -7,6 +7,14 @@ import { DiskReserve } from './disk-reserve.ts';
 import { resolveLookupFile, writeLookupFile } from './haproxy/lookup-files.ts';
 import type { ProxyTarget, ProxyTemplateSettings } from './proxy-target.ts';
 
+function createReserve(
+  { dest, proxy }: ProxyTarget,
+  { stateDir, noop }: ProxyTemplateSettings,
+): DiskReserve | undefined {
+  if (stateDir === undefined || noop) return undefined;
+  return proxy?.standalone === undefined ? new DiskReserve(stateDir, dest) : DiskReserve.inRunDir(dest);
+}
+
 export class CompanionFiles {
   readonly #target: ProxyTarget;
   readonly #settings: ProxyTemplateSettings;
@@ -17,8 +25,7 @@ export class CompanionFiles {
   constructor(target: ProxyTarget, settings: ProxyTemplateSettings) {
     this.#target = target;
     this.#settings = settings;
-    const { stateDir, noop } = settings;
-    this.#reserve = stateDir === undefined || noop ? undefined : new DiskReserve(stateDir, target.dest);
+    this.#reserve = createReserve(target, settings);
   }
 
   /** Called with each output, before it is written. */

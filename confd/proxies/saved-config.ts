@@ -37,6 +37,7 @@ export class SavedConfig implements SaveStatus {
   /** The last configuration with routes that the proxy has loaded. */
   #latest: Snapshot | undefined;
   #saved: Snapshot | undefined;
+  #toSaved = (text: string): string => text;
   /** Identifies the live file that was read last. */
   #stamp: string | undefined;
 
@@ -48,11 +49,14 @@ export class SavedConfig implements SaveStatus {
     this.#isPending = isPending;
   }
 
-  /** Writes the live file, and returns whether it has saved routes. `relocate` replaces the paths of an earlier run. */
-  async open(relocate: (text: string) => string): Promise<boolean> {
+  /**
+   * Writes the live file, and returns whether it has saved routes. `relocate` replaces the paths of an earlier run, and
+   * `toSaved` those of this one. The copy is saved again, so that its paths match the record of this run.
+   */
+  async open(relocate: (text: string) => string, toSaved = this.#toSaved): Promise<boolean> {
+    this.#toSaved = toSaved;
     const saved = await readSnapshot(this.#savedPath).catch(() => undefined);
     this.#latest = saved && { ...saved, text: relocate(moveTables(saved.text, this.#savedPath, this.#livePath)) };
-    this.#saved = this.#latest;
     await this.restore();
     this.#saver.runIn(POLL_MS);
     return saved !== undefined;
@@ -101,7 +105,8 @@ export class SavedConfig implements SaveStatus {
   async #save(): Promise<void> {
     const latest = this.#latest;
     if (latest === undefined || latest === this.#saved) return;
-    await writeSnapshot(this.#savedPath, { ...latest, text: moveTables(latest.text, this.#livePath, this.#savedPath) });
+    const text = this.#toSaved(moveTables(latest.text, this.#livePath, this.#savedPath));
+    await writeSnapshot(this.#savedPath, { ...latest, text });
     const directory = resolveTableDir(this.#savedPath);
     for (const name of await readdir(directory).catch(() => []))
       if (!latest.tables.has(name)) await rm(join(directory, name), { force: true });

@@ -20,6 +20,7 @@ import { findProgram } from './common/build.ts';
 import type { ProxySettings, Standalone } from './common/settings.ts';
 import { resolvePidFile, type StandaloneResource, type TemplateOptions } from './common/setup.ts';
 import { COUNTS_NAME } from './counts-file.ts';
+import { DiskReserve } from './disk-reserve.ts';
 import { NO_INCLUDES } from './includes/include-files.ts';
 import { inspectHost, PROXIES } from './proxies.ts';
 import { formatResource } from './resource-text.ts';
@@ -106,8 +107,12 @@ export class StandaloneProxy {
     const { dest } = this.#describe();
     this.#savedConfig = new SavedConfig(dest, directory, this.#formatIdleConfig(), isPending);
     this.#standalone = { ...this.#standalone, saveStatus: this.#savedConfig };
-    if (await this.#savedConfig.open((text) => this.#relocate(text, previousDirs)))
+    // After a downgrade, 0.5.0 replaces only the path of the recorded run directory.
+    const toSaved = (text: string): string => text.replaceAll(this.#tempDir.path, () => this.#runDir.path);
+    if (await this.#savedConfig.open((text) => this.#relocate(text, previousDirs), toSaved))
       log.info({ dest }, 'starting with the saved configuration; flags and certificates apply once the store responds');
+    // The first render may be a long outage away.
+    DiskReserve.inRunDir(dest).makeRoom(dest, await readFile(dest));
     await this.#startChild(log, signal);
     this.#watchdog = new ScheduledTask(() => this.#watchRunDirs(log), { unref: true });
     this.#watchdog.runNow();

@@ -46,3 +46,15 @@ it.each(['idle', 'not reloaded'])('keeps the saved copy while the live file is %
   await config.close();
   expect(await readTable(saved)).toBe('old table');
 });
+
+it('saves an unchanged configuration again, with the paths of this run', async () => {
+  const [stateDir, runDir] = [await createDir({ 'nginx.conf': 'earlier' }), await createDir()];
+  const config = new SavedConfig(join(runDir, 'nginx.conf'), stateDir, 'idle', isReloadPending);
+  await config.open(
+    (text) => text.replace('earlier', 'live'),
+    (text) => text.replace('live', 'recorded'),
+  );
+  await config.close();
+  const texts = await Promise.all([runDir, stateDir].map((each) => readFile(join(each, 'nginx.conf'), 'utf8')));
+  expect(texts).toEqual(['live', 'recorded']);
+});
