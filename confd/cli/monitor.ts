@@ -6,7 +6,12 @@ import type { IncomingMessage } from 'node:http';
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { formatHoldMetrics, type HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
-import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
+import {
+  describeStaleReaders,
+  formatFreshnessMetrics,
+  type Readers,
+  reportHealth,
+} from '../../client/mirror/report.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { type Listener, listenHttp } from '../../lib/http/listener.ts';
@@ -245,8 +250,8 @@ export class Monitor {
   async listen(address: string, allowedHosts: readonly string[] = []): Promise<Listener> {
     const handler = createRouter({
       '/health': (url, request) => {
-        const { readers, trouble } = this.#buildReportFor(request);
-        return json(reportHealth(url, readers, trouble));
+        const report = this.#buildReportFor(request);
+        return json(reportHealth(url, report.readers, this.#describeWarning(report)));
       },
       '/ready': () => this.#serveReadiness(),
       '/metrics': () => this.#serveMetrics(),
@@ -270,6 +275,17 @@ export class Monitor {
 
   #buildReportFor(request: IncomingMessage): StatusReport {
     return isLocalRequest(request) ? this.#buildReport() : hideMessages(this.#buildReport());
+  }
+
+  /** A proxy whose update fails keeps answering, so nothing else shows that its routes are out of date. */
+  #describeWarning({ resources, trouble, readers }: StatusReport): string | undefined {
+    const proxyFiles = this.#renderer?.proxyFiles ?? [];
+    const failures = resources.flatMap(({ dest, error }) =>
+      error !== undefined && proxyFiles.includes(dest)
+        ? `cannot update the proxy's routes (${error.stage} failed): ${error.message}`
+        : [],
+    );
+    return [trouble ?? describeStaleReaders(readers), ...failures].filter(Boolean).join('. ') || undefined;
   }
 
   #getReaders(): Readers {

@@ -23,3 +23,22 @@ it('shows messages only to local callers', async () => {
     { state: 'failed', error: { stage: 'check' } },
   ]);
 });
+
+it.each(['render', 'guard', 'check', 'write', 'reload'] as const)("warns if a proxy's %s fails", async (stage) => {
+  const monitor = new Monitor();
+  const proxyFiles: string[] = [];
+  const error = { stage, message: 'hunter2' };
+  monitor.watch({
+    status: () => [{ resource: 'a.toml', dest: '/a', state: 'failed', revision: 1, error, nextRetryMs: undefined }],
+    definitionErrors: [],
+    proxyFiles,
+    isDefined: true,
+  });
+  const { port, close } = await monitor.listen('127.0.0.1:0');
+  onTestFinished(close);
+  const get = async (headers = {}) => (await fetch(`http://127.0.0.1:${port}/health`, { headers })).text();
+  expect(await get()).not.toContain('warning');
+  proxyFiles.push('/a');
+  expect(await get()).toContain(`cannot update the proxy's routes (${stage} failed): hunter2`);
+  expect(await get({ 'x-forwarded-for': '10.0.0.8' })).toMatch(/^(?!.*hunter2).*cannot update/s);
+});
