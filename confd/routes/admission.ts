@@ -32,7 +32,8 @@ export class ServiceAdmission {
   /** The time of the first in the current series of departures. */
   #episodeStartMs = 0;
   #lastDepartureMs = Number.NEGATIVE_INFINITY;
-  /** When the instance of the last flap had started. */
+  #lastFlapMs = Number.NEGATIVE_INFINITY;
+  /** When the last instance that flapped had started. */
   #lastFlapperSinceMs = Number.NEGATIVE_INFINITY;
   #lastAdmissionMs = Number.NEGATIVE_INFINITY;
   #dueMs = Number.POSITIVE_INFINITY;
@@ -67,7 +68,11 @@ export class ServiceAdmission {
     const isDeploy = left.some(([, member]) => this.#isDeploy(member, claims, nowMs));
     if (isDeploy) this.#flaps = 0;
     else if (left.length > 0) {
-      this.#flaps++;
+      // Replicas that are replaced together count once.
+      if (left.some(([, { sinceMs }]) => sinceMs >= this.#lastFlapMs)) {
+        this.#flaps++;
+        this.#lastFlapMs = nowMs;
+      }
       this.#lastFlapperSinceMs = left[0]![1].sinceMs;
     }
 

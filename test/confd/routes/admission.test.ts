@@ -88,8 +88,10 @@ describe('a flapping service', () => {
           }
           service.wait(1_000);
         }
-        // One reload adds the replicas, and each of them needs one to leave.
-        expect(service.reloads).toBeLessThanOrEqual(20 + ((1 + seconds.length) * 300_000) / PACE_MS_MAX);
+        // After the first eight lives, one reload adds the replicas, and each of them needs one to leave.
+        expect(service.reloads).toBeLessThanOrEqual(
+          2 * 8 * seconds.length + ((1 + seconds.length) * 300_000) / PACE_MS_MAX,
+        );
       }),
       { numRuns: 20 },
     );
@@ -142,6 +144,16 @@ describe('a service that does not flap', () => {
     for (let id = 0; id < 10; id++) service.start(`old${id}`);
     service.wait(ageMs);
     for (let id = 0; id < 10; id++) expect(service.stop(`old${id}`).start(`new${id}`).served).toHaveLength(10);
+  });
+
+  it('is never delayed in a deploy, a rollback and another deploy without drains', () => {
+    const service = new Service();
+    for (let id = 0; id < 6; id++) service.start(`0-${id}`);
+    for (const round of [1, 2, 3]) {
+      service.wait(15_000);
+      for (let id = 0; id < 6; id++)
+        expect(service.stop(`${round - 1}-${id}`).start(`${round}-${id}`).served).toHaveLength(6);
+    }
   });
 
   it('is never delayed by repeated drains', () => {
