@@ -3,18 +3,36 @@
  * A browser then repeats the request on each of its other connections. These versions therefore pass every unsafe request to
  * themselves over a new loopback connection, where it is the first, and so gets 502, a log line and a count.
  */
+import { readDescriptorLimit } from '../../../lib/host/descriptor-limit.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type TemplateOptions, toSeconds } from '../common/setup.ts';
+import { GLOBAL, type IncludeTexts } from '../includes/include-files.ts';
 
 /** Marks the connections that start with a PROXY header, which carries the client's address and the port that it used. */
 const OWN_ADDRESS = '127.0.82.79';
 /** The second pass would describe the loopback connection. */
-const CONNECTION_FETCHES = /\b(?:ssl_[cf]|fc_|so_(?:id|name)|http_first_req)/;
-/** The most common of them has an equivalent that holds in both passes. */
-const TLS_CONDITION = String.raw`\{[ \t]+ssl_fc[ \t]+\}`;
+const CONNECTION_FETCHES = /[\s[(](?:ssl_[cf]|fc_|so_(?:id|name)|http_first_req)|%ssl/;
+/** The most common of them, in a condition or an ACL, has an equivalent that holds in both passes. */
+const TLS_TEST = String.raw`([ \t])ssl_fc([ \t]*(?:[}#\r\n]|$))`;
+/** The template's `fd-hard-limit`. */
+export const DESCRIPTORS_MAX = 100_000;
 
-export const readsConnection = (include: string): boolean =>
-  CONNECTION_FETCHES.test(include.replaceAll(new RegExp(TLS_CONDITION, 'g'), ''));
+const readsConnection = (include: string): boolean =>
+  CONNECTION_FETCHES.test(include.replace(/(?:^|\s)#.*/g, '').replaceAll(new RegExp(TLS_TEST, 'g'), '$1$2'));
+
+/**
+ * Returns the number of connections from which requests take no second pass, or 0 if none may. That pass needs a connection of
+ * its own, so HAProxy would deadlock once every connection waited for one. Unless `maxconn` is set, HAProxy allows half as many
+ * connections as descriptors.
+ */
+export function findSecondPassLimit(texts: IncludeTexts): number {
+  if (texts.entries().some(([name, text]) => name !== GLOBAL && readsConnection(text))) return 0;
+  const readSetting = (name: string): number | undefined =>
+    Number(new RegExp(String.raw`^[ \t]*${name}[ \t]+(\d+)`, 'm').exec(texts.get(GLOBAL) ?? '')?.[1]) || undefined;
+  const descriptors =
+    readSetting('(?:fd-hard-limit|ulimit-n)') ?? Math.min(readDescriptorLimit() || DESCRIPTORS_MAX, DESCRIPTORS_MAX);
+  return Math.floor((readSetting('maxconn') ?? descriptors / 2) / 2);
+}
 
 export interface FreshConnections {
   readonly connectionRule: string;
@@ -29,28 +47,33 @@ export interface FreshConnections {
 export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: TemplateOptions): FreshConnections {
   // A copy's own directives may read the connection. Only Linux answers on the whole loopback range.
   const isUsed = !isAtLeast(build, '3.0') && !isCopy && process.platform === 'linux';
-  // An old worker of these versions never closes its idle connections, so it passes their last request to the current worker. If
-  // there is none, it closes the connection. Later versions close idle connections, and serve such a request themselves.
-  const keepsIdleClients = !isAtLeast(build, '2.4');
-  const wrap = (text: string): string => (isUsed ? `{{if not .ReadsConnection}}${text}{{end}}` : '');
+  const mayPass = '!{ http_first_req } !grpc { fe_conn lt {{.}} }';
+  // An old worker of these versions never closes its idle connections, so it passes any request on them to the current worker.
+  const stale = isAtLeast(build, '2.4') ? '' : ` || ${mayPass} { stopping }`;
+  const wrap = (text: string): string => (isUsed ? `{{with .SecondPassLimit}}${text}{{end}}` : '');
   return {
     connectionRule: wrap(`
   tcp-request connection expect-proxy layer4 if { dst ${OWN_ADDRESS} } { src 127.0.0.0/8 }`),
     // gRPC needs HTTP/2 throughout.
     requestRules: wrap(`
   acl at_risk var(txn.at_risk) -m found
-  acl grpc req.hdr(content-type) -m beg application/grpc
-  http-request set-var(txn.at_risk) int(1) if !{ http_first_req } !grpc ${keepsIdleClients ? '{ stopping } || !{ http_first_req } !grpc' : '!{ stopping }'} !{ method GET HEAD OPTIONS }
+  acl grpc req.hdr(content-type) -m reg '^application/grpc($|[+;])'
+  http-request set-var(txn.at_risk) int(1) if ${mayPass} !{ method GET HEAD OPTIONS }${stale}
   http-request allow if at_risk
   acl over_tls dst_port ${httpsPort}`),
     selection: wrap(`
   use_backend fresh_connection if at_risk`),
-    include: isUsed ? `{{regexReplaceAll ${JSON.stringify(TLS_CONDITION)} . "{ dst_port ${httpsPort} }"}}` : '{{.}}',
-    // The second pass applies the route's timeouts, and writes the log line.
+    include: isUsed
+      ? `{{if $.SecondPassLimit}}{{regexReplaceAll ${JSON.stringify(TLS_TEST)} . "\${1}dst_port ${httpsPort}\${2}"}}{{else}}{{.}}{{end}}`
+      : '{{.}}',
+    // The second pass applies the route's timeouts, and writes the log line. If it cannot be reached, as during a stop, the
+    // client's connection is closed like an idle one.
     backend: wrap(`
 
 backend fresh_connection
-  option abortonclose${keepsIdleClients ? '\n  errorfile 503 /dev/null' : ''}
+  option abortonclose
+  retries 1
+  errorfile 503 /dev/null
   timeout server ${toSeconds(Number.POSITIVE_INFINITY)}
   timeout tunnel ${toSeconds(Number.POSITIVE_INFINITY)}
   http-response set-log-level silent

@@ -16,7 +16,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
-import { type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
+import { DESCRIPTORS_MAX, type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
 
@@ -126,7 +126,7 @@ global
 {{- with .RunDir}}
   log stdout format raw local0
   noreuseport{{$.WorkerIdentity}}
-{{- /* HAProxy sizes its tables by the descriptor limit, which container engines can set to a billion. */}}${since('2.6', 'fd-hard-limit 100000')}
+{{- /* HAProxy sizes its tables by the descriptor limit, which container engines can set to a billion. */}}${since('2.6', `fd-hard-limit ${DESCRIPTORS_MAX}`)}
   stats socket "{{.}}/admin.sock" mode 600 level admin
 {{- else}}
   log ${log} local0

@@ -19,8 +19,11 @@ it.each(PROXY_NAMES)('renders the example for %s', async (name) => {
       admin: ['admin.example.com:https:sticky:use=password'],
       orders: ['rpc.example.com:grpc:timeout=5m'],
     },
-    // A user keeps HAProxy's example independent of who runs the test.
-    files: { 'snippets/password': snippet.trim(), ...(name === 'haproxy' && { global: '  user haproxy' }) },
+    // These keep HAProxy's example independent of the host.
+    files: {
+      'snippets/password': snippet.trim(),
+      ...(name === 'haproxy' && { global: '  user haproxy\n  maxconn 50000' }),
+    },
   });
   await expect(text).toMatchFileSnapshot(`rendered/${name}.conf`);
 });
@@ -42,6 +45,19 @@ describe('HAProxy', () => {
     expect(isUsed({ isCopy: true })).toBe(false);
     expect(isUsed({ files: { 'all-hosts': 'http-request redirect scheme https unless { ssl_fc }' } })).toBe(true);
     expect(isUsed({ files: { 'all-hosts': 'http-request set-header X-Name %[ssl_fc_sni]' } })).toBe(false);
+  });
+
+  it.each([
+    ['# No ssl_fc_sni here', '# No ssl_fc_sni here'],
+    ['acl secure ssl_fc', 'acl secure dst_port 443'],
+    [
+      'http-request deny unless { ssl_fc } { path /ssl_fc_sni }',
+      'http-request deny unless { dst_port 443 } { path /ssl_fc_sni }',
+    ],
+  ])('keeps the second pass next to: %s', (include, expected) => {
+    const text = renderSample('haproxy', { version: '2.6.12', services: PLAIN, files: { 'all-hosts': include } });
+    expect(text).toContain('fresh_connection');
+    expect(text.split('\n')).toContain(expected);
   });
 
   it('runs its session rule before the request rules, which HAProxy 3.4 otherwise warns of', () => {

@@ -604,7 +604,9 @@ const LOGGING: Row[] = [
     protocol: 'HTTPS',
     include: { haproxy: 'http-request set-header X-Secure 1 if { ssl_fc }\n' },
     async run(site, rig) {
-      const call = { method: 'POST', body: SMALL, localAddress: '127.0.0.9' };
+      // Unlike gRPC, gRPC-Web comes from browsers.
+      const headers = { 'content-type': 'application/grpc-web+proto' };
+      const call = { method: 'POST', body: SMALL, headers, localAddress: '127.0.0.9' };
       for (const [protocol, scheme] of [
         ['HTTP/1.1', 'http'],
         ['HTTPS', 'https'],
