@@ -220,7 +220,7 @@ describe.skipIf(!canRun)('systemd units', () => {
           await expect.poll(() => systemd.run(request), POLL_OPTIONS).toContain('etcdserver');
         }
         await expect.poll(() => systemd.run(`${CTL} route list`), POLL_OPTIONS).toMatch(/1\/1 +active/);
-        expect(await systemd.run('find /etc/confd/templates -name "routes*"')).toBe('');
+        expect(await systemd.run('find /etc/confd/templates -name "routes*" -type f')).toBe('');
         if (proxy === 'nginx') await expectIncludesToApply(systemd);
         await systemd.run(`systemctl stop roster-confd ${proxy}`);
       }
