@@ -12,7 +12,7 @@ import { formatTrie, groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
 import { applyIncludes, type ProxySite } from './common/sites.ts';
-import { findSecondPassLimit } from './haproxy/fresh-connections.ts';
+import { findSecondPassLimits } from './haproxy/fresh-connections.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
 import { listRequestHeaders as listHaproxyHeaders } from './haproxy/request-headers.ts';
 import { formatWorkerIdentity } from './haproxy/worker-identity.ts';
@@ -116,8 +116,8 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
       const { names, isBlanket } = planAliasRemoval(includes.texts.values(), listHeaders);
       return { names, isBlanket, pattern: names.length === 0 ? '' : formatTrie(names) };
     },
-    get secondPassLimit() {
-      return findSecondPassLimit(includes.texts);
+    get secondPassLimits() {
+      return findSecondPassLimits(includes.texts);
     },
     get hasUnlistedGrpc() {
       return listGrpcSites().some(({ host }) => host === '' || saveTable === undefined);

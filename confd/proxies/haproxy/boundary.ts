@@ -3,7 +3,7 @@ import { OTHER_SECTIONS } from '../../reload/haproxy/directives.ts';
 import type { BoundaryFault } from '../includes/boundary.ts';
 import { GLOBAL } from '../includes/include-files.ts';
 
-const SECTIONS: ReadonlySet<string> = new Set([...OTHER_SECTIONS, 'backend', 'defaults', 'listen']);
+export const SECTIONS: ReadonlySet<string> = new Set([...OTHER_SECTIONS, 'backend', 'defaults', 'listen']);
 
 export function checkHaproxyBoundary(text: string, name: string): BoundaryFault | undefined {
   const conditions: number[] = [];

@@ -7,6 +7,7 @@ import { readDescriptorLimit } from '../../../lib/host/descriptor-limit.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type TemplateOptions, toSeconds } from '../common/setup.ts';
 import { GLOBAL, type IncludeTexts } from '../includes/include-files.ts';
+import { SECTIONS } from './boundary.ts';
 
 /** Marks the connections that start with a PROXY header, which carries the client's address and the port that it used. */
 const OWN_ADDRESS = '127.0.82.79';
@@ -20,18 +21,24 @@ export const DESCRIPTORS_MAX = 100_000;
 const readsConnection = (include: string): boolean =>
   CONNECTION_FETCHES.test(include.replace(/(?:^|\s)#.*/g, '').replaceAll(new RegExp(TLS_TEST, 'g'), '$1$2'));
 
-/**
- * Returns the number of connections from which requests take no second pass, or 0 if none may. That pass needs a connection of
- * its own, so HAProxy would deadlock once every connection waited for one. Unless `maxconn` is set, HAProxy allows half as many
- * connections as descriptors.
- */
-export function findSecondPassLimit(texts: IncludeTexts): number {
-  if (texts.entries().some(([name, text]) => name !== GLOBAL && readsConnection(text))) return 0;
-  const readSetting = (name: string): number | undefined =>
-    Number(new RegExp(String.raw`^[ \t]*${name}[ \t]+(\d+)`, 'm').exec(texts.get(GLOBAL) ?? '')?.[1]) || undefined;
+/** The second pass needs a connection and two descriptors of its own, so it is skipped from either of these counts. */
+export type SecondPassLimits = {
+  readonly connections: number;
+  /** One HTTP/2 connection can ask for a hundred. */
+  readonly passes: number;
+};
+
+/** Returns false if no request may take it. Unless `maxconn` is set, HAProxy allows half as many connections as descriptors. */
+export function findSecondPassLimits(texts: IncludeTexts): SecondPassLimits | false {
+  if (texts.entries().some(([name, text]) => name !== GLOBAL && readsConnection(text))) return false;
+  const lines = (texts.get(GLOBAL) ?? '').split('\n').map((line) => line.match(/[^\s#]+|#/g) ?? []);
+  const end = lines.findIndex(([keyword = '']) => keyword !== 'global' && SECTIONS.has(keyword));
+  const settings = new Map(lines.slice(0, end === -1 ? undefined : end).map(([name, value]) => [name, Number(value)]));
   const descriptors =
-    readSetting('(?:fd-hard-limit|ulimit-n)') ?? Math.min(readDescriptorLimit() || DESCRIPTORS_MAX, DESCRIPTORS_MAX);
-  return Math.floor((readSetting('maxconn') ?? descriptors / 2) / 2);
+    settings.get('ulimit-n') ?? Math.min(readDescriptorLimit(), settings.get('fd-hard-limit') ?? DESCRIPTORS_MAX);
+  const maxconn = settings.get('maxconn') ?? descriptors / 2;
+  // A value from the environment is not a number.
+  return maxconn >= 8 && { connections: Math.floor(maxconn / 2), passes: Math.floor(maxconn / 8) };
 }
 
 export interface FreshConnections {
@@ -47,10 +54,12 @@ export interface FreshConnections {
 export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: TemplateOptions): FreshConnections {
   // A copy's own directives may read the connection. Only Linux answers on the whole loopback range.
   const isUsed = !isAtLeast(build, '3.0') && !isCopy && process.platform === 'linux';
-  const mayPass = '!{ http_first_req } !grpc { fe_conn lt {{.}} }';
-  // An old worker of these versions never closes its idle connections, so it passes any request on them to the current worker.
-  const stale = isAtLeast(build, '2.4') ? '' : ` || ${mayPass} { stopping }`;
-  const wrap = (text: string): string => (isUsed ? `{{with .SecondPassLimit}}${text}{{end}}` : '');
+  const mayPass =
+    '!{ http_first_req } !grpc { fe_conn lt {{.Connections}} } { be_conn(fresh_connection) lt {{.Passes}} }';
+  // A worker that is stopping may have nobody to connect to, so it serves its last requests itself. Before 2.4, it would do that
+  // with its old routes for over a minute, so it passes them all to the current worker.
+  const whileStopping = isAtLeast(build, '2.4') ? ' !{ stopping }' : ` || ${mayPass} { stopping }`;
+  const wrap = (text: string): string => (isUsed ? `{{with .SecondPassLimits}}${text}{{end}}` : '');
   return {
     connectionRule: wrap(`
   tcp-request connection expect-proxy layer4 if { dst ${OWN_ADDRESS} } { src 127.0.0.0/8 }`),
@@ -58,16 +67,16 @@ export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: T
     requestRules: wrap(`
   acl at_risk var(txn.at_risk) -m found
   acl grpc req.hdr(content-type) -m reg '^application/grpc($|[+;])'
-  http-request set-var(txn.at_risk) int(1) if ${mayPass} !{ method GET HEAD OPTIONS }${stale}
+  http-request set-var(txn.at_risk) int(1) if ${mayPass} !{ method GET HEAD OPTIONS }${whileStopping}
   http-request allow if at_risk
   acl over_tls dst_port ${httpsPort}`),
     selection: wrap(`
   use_backend fresh_connection if at_risk`),
     include: isUsed
-      ? `{{if $.SecondPassLimit}}{{regexReplaceAll ${JSON.stringify(TLS_TEST)} . "\${1}dst_port ${httpsPort}\${2}"}}{{else}}{{.}}{{end}}`
+      ? `{{if $.SecondPassLimits}}{{regexReplaceAll ${JSON.stringify(TLS_TEST)} . "\${1}dst_port ${httpsPort}\${2}"}}{{else}}{{.}}{{end}}`
       : '{{.}}',
-    // The second pass applies the route's timeouts, and writes the log line. If it cannot be reached, as during a stop, the
-    // client's connection is closed like an idle one.
+    // The second pass applies the route's timeouts, and writes the log line. If it cannot be reached, the client's
+    // connection is closed like an idle one.
     backend: wrap(`
 
 backend fresh_connection

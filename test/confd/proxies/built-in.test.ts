@@ -60,6 +60,15 @@ describe('HAProxy', () => {
     expect(text.split('\n')).toContain(expected);
   });
 
+  it.each([
+    ['maxconn 800 # A comment\nlisten stats\n  maxconn 10', ['fe_conn lt 400', 'lt 100']],
+    ['ulimit-n 1600', ['fe_conn lt 400', 'lt 100']],
+    ['maxconn "$LIMIT"', null],
+  ])('limits the second pass for %j', (global, expected) => {
+    const text = renderSample('haproxy', { version: '2.6.12', services: PLAIN, files: { global } });
+    expect(text.match(/(?:fe_conn )?\blt \d+/g)).toEqual(expected);
+  });
+
   it('runs its session rule before the request rules, which HAProxy 3.4 otherwise warns of', () => {
     const text = renderSample('haproxy', { version: '3.4.0', services: PLAIN, trustedProxies: ['10.0.0.0/8'] });
     expect(/\w+-request/.exec(text.slice(text.indexOf('frontend')))?.[0]).toBe('tcp-request');
