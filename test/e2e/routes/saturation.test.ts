@@ -45,10 +45,12 @@ it('serves POST requests on the connections of an HAProxy that can accept no mor
 it('serves a burst of POST requests over HTTP/2', async (context) => {
   const { instance, visitor } = await start(context, 200);
   const connections = [visitor.connect('HTTP/2'), visitor.connect('HTTP/2')];
+  for (const each of connections) expect(await visitor.readStatus('/', each)).toBe(200);
   const statuses = connections.flatMap((each) =>
     Array.from({ length: 100 }, () => visitor.readStatus('/hang', { ...each, method: 'POST' })),
   );
-  await eventually(() => instance.deliveries.length).toBe(statuses.length);
-  for (const { response } of instance.deliveries) response.end();
+  const listOpen = () => instance.deliveries.filter(({ response }) => !response.writableEnded);
+  await eventually(() => listOpen().length).toBe(statuses.length);
+  for (const { response } of listOpen()) response.end();
   expect(new Set(await Promise.all(statuses))).toEqual(new Set([200]));
 });
