@@ -33,7 +33,9 @@ export function findSecondPassLimits(texts: IncludeTexts): SecondPassLimits | fa
   if (texts.entries().some(([name, text]) => name !== GLOBAL && readsConnection(text))) return false;
   const lines = (texts.get(GLOBAL) ?? '').split('\n').map((line) => line.match(/[^\s#]+|#/g) ?? []);
   const end = lines.findIndex(([keyword = '']) => keyword !== 'global' && SECTIONS.has(keyword));
-  const settings = new Map(lines.slice(0, end === -1 ? undefined : end).map(([name, value]) => [name, Number(value)]));
+  // HAProxy uses the first of several lines.
+  const section = lines.slice(0, end === -1 ? undefined : end).reverse();
+  const settings = new Map(section.map(([name, value]) => [name, Number(value)]));
   const descriptors =
     settings.get('ulimit-n') ?? Math.min(readDescriptorLimit(), settings.get('fd-hard-limit') ?? DESCRIPTORS_MAX);
   const maxconn = settings.get('maxconn') ?? descriptors / 2;

@@ -62,6 +62,7 @@ describe('HAProxy', () => {
 
   it.each([
     ['maxconn 800 # A comment\nlisten stats\n  maxconn 10', ['fe_conn lt 400', 'lt 100']],
+    ['maxconn 800\nmaxconn 4000', ['fe_conn lt 400', 'lt 100']],
     ['ulimit-n 1600', ['fe_conn lt 400', 'lt 100']],
     ['maxconn "$LIMIT"', null],
   ])('limits the second pass for %j', (global, expected) => {
