@@ -66,9 +66,10 @@ it('stalls one direction without losing bytes or closing the connection', async 
 });
 
 it('delays the end of a stalled stream', async () => {
-  const { socket } = await dial();
+  const { socket, received } = await dial();
   socket.write('x');
-  await expect.poll(() => sockets.length).toBe(2);
+  // An echo that is still on its way would fail, and end the connection from the other side.
+  await expect.poll(received).toBe('x');
   const other = sockets.find((candidate) => candidate !== socket)!;
   links.set('me', 'you', { kind: 'stalled' });
   socket.destroy();
