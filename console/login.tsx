@@ -1,6 +1,6 @@
 /** The login screen. Names the cluster and, after a session expires, explains why and which drafts were preserved. */
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ErrorMessage } from './components/error-message.tsx';
 import { toDisplayText } from './store/bytes.ts';
 import { listDraftKeys, readVoterReachability, type VoterReachability } from './store/logged-out.ts';
@@ -22,7 +22,8 @@ export function Login(): JSX.Element {
   const [usesToken, setUsesToken] = useState(false);
   const form = useRef<HTMLFormElement>(null);
   const members = useMemberReachability();
-  useEffect(() => {
+  // Later, this could take the focus away from a field that is being filled in.
+  useLayoutEffect(() => {
     document.title = `${t('Log in')} · ${getStoreName()}`;
     form.current!.querySelector<HTMLInputElement>('input:placeholder-shown')?.focus();
   }, [usesToken]);
