@@ -55,6 +55,11 @@ function listHttp2Defaults(build: ProxyBuild): string[] {
   return isAtLeast(build, '1.19.7') ? HTTP2_DEFAULTS : [...HTTP2_DEFAULTS, ...OLD_HTTP2_DEFAULTS];
 }
 
+/** Without this, a reload closes a connection on which its client may just be sending the next request. */
+function listKeepAliveDefaults(build: ProxyBuild): string[] {
+  return isAtLeast(build, '1.27.4') ? ['keepalive_min_timeout 1s'] : [];
+}
+
 /** A build from another distribution may default to the group `nobody`, which Debian calls `nogroup`. */
 function formatUser({ details }: ProxyBuild): string {
   const isNeeded = process.geteuid?.() === 0 && !details.includes('--user=');
@@ -147,7 +152,7 @@ function formatClientCertificateRule({ httpPort, httpsPort }: TemplateOptions): 
 export function formatNginxTemplate(options: TemplateOptions): string {
   const { build, hasAccessLog, httpPort } = options;
   const http2Defaults = listHttp2Defaults(build);
-  const defaults = [...DEFAULTS, ...http2Defaults].map(
+  const defaults = [...DEFAULTS, ...http2Defaults, ...listKeepAliveDefaults(build)].map(
     (line) => `{{- if not (in $overridden "${line.split(' ')[0]}")}}\n  ${line};{{end}}`,
   );
   const noPool = isAtLeast(build, '1.29.7') ? '\n  keepalive 0;' : '';
