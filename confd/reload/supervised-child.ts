@@ -46,7 +46,7 @@ export class SupervisedChild {
   readonly #command: Command;
   readonly #signal: NodeJS.Signals | undefined;
   scope: SignalScope = 'program';
-  stopSignal: NodeJS.Signals = 'SIGTERM';
+  stopSignal: NodeJS.Signals | undefined;
   log: Logger = silentLogger;
   listener: Partial<ChildListener> = {};
   /** Whether the child has read its current files in a restart after an exit, which makes the next reload needless. */
@@ -108,7 +108,7 @@ export class SupervisedChild {
       this.#program.signal(gracefulSignal, 'process');
       await withTimeout(this.#program.ended, STOP_TIMEOUT_MS);
     }
-    this.#program?.stop(this.stopSignal, STOP_TIMEOUT_MS);
+    this.#program?.stop(gracefulSignal === undefined ? this.stopSignal : 'SIGTERM', STOP_TIMEOUT_MS);
     await this.#program?.allExited;
   }
 

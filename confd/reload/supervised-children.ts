@@ -13,7 +13,7 @@ export class SupervisedChildren {
   readonly #newChildren = new Set<SupervisedChild>();
 
   /** Returns the child for a command, which may already be running. */
-  acquire({ command, signal, scope, stopSignal = 'SIGTERM' }: ChildSpec, log: Logger): SupervisedChild {
+  acquire({ command, signal, scope, stopSignal }: ChildSpec, log: Logger): SupervisedChild {
     const id = JSON.stringify([command, signal]);
     const child = this.#children.get(id) ?? new SupervisedChild(command, signal);
     if (!this.#children.has(id)) this.#newChildren.add(child);

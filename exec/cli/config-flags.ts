@@ -144,7 +144,7 @@ export function killAfterOption(): Option {
 export function stopSignalOption(): Option {
   return new Option(
     '--stop-signal <signal>',
-    'send this signal instead of SIGTERM to restart or stop the command, such as SIGQUIT for php-fpm and nginx',
+    'send this signal instead of SIGTERM to restart or stop the command (default: SIGQUIT for nginx and php-fpm)',
   ).argParser((text) => parseSignal(text, 'a signal such as SIGQUIT'));
 }
 

@@ -82,10 +82,15 @@ export function readArguments(pid: number): string[] {
   return readProcFile(pid, 'cmdline').replace(/\0+$/, '').split('\0');
 }
 
+/** The name of the program, also if the process has set a title such as `nginx: worker process`. */
+export function readProgramName(pid: number): string {
+  const [name = ''] = readArguments(pid)[0]!.split(/:? /, 1);
+  return basename(name);
+}
+
 /** Formats a process for the log, such as `nginx[42]`. Omits the arguments, which may contain secrets. */
 export function describeProcess(pid: number): string {
-  const [name = ''] = readArguments(pid)[0]!.split(/:? /, 1);
-  return `${basename(name)}[${pid}]`;
+  return `${readProgramName(pid)}[${pid}]`;
 }
 
 /**

@@ -16,7 +16,7 @@ import {
   ProcessGroup,
   sendSignal,
 } from './process-group.ts';
-import { describeProcess, listProcesses, type ProcessInfo } from './process-table.ts';
+import { describeProcess, listProcesses, type ProcessInfo, readProgramName } from './process-table.ts';
 import { type RoutingOptions, routeSignal, type SignalScope } from './signal-routing.ts';
 
 /** Graceful shutdown timeout when no service manager enforces one. */
@@ -26,6 +26,9 @@ const LEFTOVER_GRACE_MS = 5_000;
 const POLL_MS = 20;
 /** Logged at debug level, because Ctrl-Z sends them, and `timeout` and systemd send SIGCONT with every stop signal. */
 const QUIET_SIGNALS: readonly string[] = ['SIGTSTP', 'SIGTTIN', 'SIGTTOU', 'SIGSTOP', 'SIGCONT'];
+
+/** These drop their open requests on SIGTERM, and finish them on SIGQUIT. */
+const QUITTING_PROGRAM = /^(nginx|php-fpm[\d.]*)$/;
 
 export interface ProgramOptions extends GroupOptions, RoutingOptions {
   readonly log: Logger;
@@ -80,16 +83,27 @@ export class Program {
     return route?.isHandled ?? false;
   }
 
-  /** Sends a stop signal to the group, and SIGKILL after `killAfterMs`. */
-  stop(name: NodeJS.Signals, killAfterMs: number | undefined): void {
+  /**
+   * Sends a stop signal to the group, and SIGKILL after `killAfterMs`. Without a `name`, each process gets the signal on
+   * which it finishes its work.
+   */
+  stop(name: NodeJS.Signals | undefined, killAfterMs: number | undefined): void {
     if (this.#hasEnded) return;
     this.#isStopRequested = true;
     const members = this.#listOwnMembers();
-    this.#trackStoppingMembers(members, name);
-    this.#signalGroup(name, 'debug', members);
+    const quitting = name === undefined ? members.filter(({ pid }) => QUITTING_PROGRAM.test(readProgramName(pid))) : [];
+    const others = members.filter((member) => !quitting.includes(member));
+    const signal = name ?? 'SIGTERM';
+    this.#trackStoppingMembers(quitting, 'SIGQUIT');
+    this.#trackStoppingMembers(others, signal);
+    if (quitting.length === 0) this.#signalGroup(signal, 'debug', members);
+    else {
+      this.#signalEach(quitting, 'SIGQUIT');
+      this.#signalEach(others, signal);
+    }
     if (killAfterMs === undefined) return;
     this.#killTimer ??= setTimeout(() => {
-      const fields = { command: this.#command, signal: name, killAfterMs };
+      const fields = { command: this.#command, signal, killAfterMs };
       this.#options.log.warn(fields, 'the command did not exit in time; killing it');
       this.kill();
     }, killAfterMs);
@@ -107,6 +121,12 @@ export class Program {
     const pids = members.map(({ pid }) => pid);
     this.#logSignal(level, name, 'group', pids);
     this.#group.signal(name);
+  }
+
+  #signalEach(members: readonly ProcessInfo[], name: NodeJS.Signals): void {
+    const pids = members.map(({ pid }) => pid);
+    this.#logSignal('debug', name, 'process', pids);
+    for (const pid of pids) sendSignal(pid, name);
   }
 
   /** Call it before sending the signal, while the recipients still have names. */

@@ -62,10 +62,9 @@ const reload: FieldDescriptions<Omit<typeof SharedSchema.shape, 'check_cmd' | 'c
   },
   stop_signal: {
     type: 'string',
-    fallback: '`"TERM"`',
+    fallback: '`"TERM"`, or `"QUIT"` for nginx and php-fpm',
     examples: ['QUIT', 'INT'],
-    description:
-      'The signal that stops or restarts `exec_cmd`. php-fpm and nginx finish their requests only on `"QUIT"`.',
+    description: 'The signal that stops or restarts `exec_cmd`.',
   },
   haproxy_socket: {
     type: 'string',

@@ -1,4 +1,7 @@
 /** Reloads real pre-forking servers under load. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { listProcesses, readProcess } from '../../../lib/process/process-table.ts';
@@ -92,4 +95,22 @@ describe.each(['gunicorn', 'nginx'] as const)('%s', (name) => {
       expect(readProcess(master)?.isZombie ?? true).toBe(true);
     },
   );
+});
+
+it.for(Object.entries(SUPERVISORS))('nginx finishes an open request when %s is stopped', async ([, start], context) => {
+  const { nginx } = requirePeers(context, 'nginx');
+  const [directory, port] = await Promise.all([createTempDir(), freePort()]);
+  const command = await SERVERS.nginx(nginx, directory, port);
+  const { actor } = await start({ client, endpoint: store.endpoint, folder: directory }, command);
+  await eventually('the first response', async () => (await fetchRoot(port)) !== undefined);
+  // The first response shows that a worker has read the start of the second request.
+  const socket = connect(port, '127.0.0.1');
+  socket.write('GET / HTTP/1.1\r\nHost: a\r\n\r\nGET / HTTP/1.1\r\n');
+  await once(socket, 'data');
+  const rest = text(socket);
+  const stopped = actor.kill('SIGTERM');
+  await eventually('a closed port', async () => (await fetchRoot(port)) === undefined);
+  socket.write('Host: a\r\n\r\n');
+  expect(await rest).toContain('200 OK');
+  await stopped;
 });
