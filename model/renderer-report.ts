@@ -3,7 +3,7 @@
  * not use Node.js APIs.
  */
 
-import { isObject, isOptionalString, isRecordOf, isStringList, parseObjectOrEmpty } from './json.ts';
+import { isObject, isOptionalString, isRecordOf, isString, isStringList, parseObjectOrEmpty } from './json.ts';
 import { parseReleaseReport, type Rejection } from './release-report.ts';
 import { isRoutingReport, type RoutingReport } from './routing-report.ts';
 
@@ -22,6 +22,18 @@ export const PUBLISHED_SERVICES_MAX = 256;
 /** Limit on the held instances listed per service. */
 export const PUBLISHED_HELD_MAX = 16;
 
+/** Limit on the drained instances in one report. */
+export const PUBLISHED_DRAINED_MAX = 1_000;
+
+/** An instance that is drained or in maintenance, and that the file no longer lists. */
+export interface RemovedInstance {
+  readonly id: string;
+  readonly ip: string;
+  readonly port: number;
+  /** The TCP connections from the renderer's host to the instance. Omitted while the proxy may still open new ones. */
+  readonly connections?: number | undefined;
+}
+
 /** The instances of one service that a file was last written and reloaded with. Interpreted by fleet/rendered.ts. */
 export interface AppliedList {
   /** The digest of the records in each layout that the template reads. Empty if no list has been applied yet. */
@@ -36,6 +48,8 @@ export interface AppliedList {
   readonly unusable?: readonly string[] | undefined;
   /** The IDs of new instances that the routes do not include yet. The digests omit them. Limited like `held`. */
   readonly delayed?: readonly string[] | undefined;
+  /** Omitted if there is none, or if the renderer cannot count connections. */
+  readonly drained?: readonly RemovedInstance[] | undefined;
 }
 
 /** The JSON value of one key. Times are in ISO 8601. Undefined fields are omitted. */
@@ -132,10 +146,14 @@ const STRING_FIELDS = [
   'current',
 ] satisfies (keyof PublishedTemplate)[];
 
-const isAppliedList = (value: unknown): boolean =>
+const isRemovedInstance = (value: unknown): boolean =>
+  isObject(value) && isString(value.id) && typeof (value.connections ?? 0) === 'number';
+
+export const isAppliedList = (value: unknown): boolean =>
   isObject(value) &&
   [value.address, value.json].every(isOptionalString) &&
-  [value.held, value.unusable, value.delayed].every((ids) => ids === undefined || isStringList(ids));
+  [value.held, value.unusable, value.delayed].every((ids) => ids === undefined || isStringList(ids)) &&
+  (value.drained === undefined || (Array.isArray(value.drained) && value.drained.every(isRemovedInstance)));
 
 /** Returns undefined if `text` is not a valid record. */
 export function parsePublishedTemplate(text: string): PublishedTemplate | undefined {

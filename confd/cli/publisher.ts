@@ -13,6 +13,7 @@ import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
 import { formatPublishedKey, type PublishedTemplate } from '../../model/renderer-report.ts';
 import type { StatusPublisher } from '../render/renderer-options.ts';
+import { DrainWatch } from '../traffic/drain-watch.ts';
 import type { TrafficReports } from '../traffic/traffic-reports.ts';
 import { SubscriberReports } from './subscriber-reports.ts';
 
@@ -51,6 +52,7 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
   protected override readonly title = 'the template reports';
   readonly #options: PublisherOptions;
   readonly #subscribers: SubscriberReports;
+  readonly #drains = new DrainWatch(() => this.update(this.#readTemplates));
   #readTemplates: () => readonly PublishedTemplate[] = () => [];
   /** Indexed by key, as of the last update. */
   #reports: ReadonlyMap<string, PublishedTemplate> = new Map();
@@ -98,6 +100,7 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
       this.reporter?.close(leaveKeys),
       this.#subscribers.close(leaveKeys),
       this.traffic?.close(leaveKeys),
+      this.#drains.close(),
     ]);
   }
 
@@ -120,7 +123,7 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
   #collectReports(): void {
     this.#timer = undefined;
     this.#updatedAtMs = performance.now();
-    const reports = this.#readTemplates().map((template) => {
+    const reports = this.#drains.annotate(this.#readTemplates()).map((template) => {
       const key = formatPublishedKey(this.#options.node, template.resource);
       return [key, this.#addFailureTime(template, this.#reports.get(key))] as const;
     });

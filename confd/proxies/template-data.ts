@@ -22,11 +22,10 @@ import { matchClientCertificateSites } from './nginx/client-certificates.ts';
 import { choosePoolSize } from './nginx/connection-pools.ts';
 import { canRemoveAliases } from './nginx/header-aliases.ts';
 import { MAIN_FILE } from './nginx/main-file.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../model/routes/options.ts';
 import { parseDirectives } from './nginx/syntax.ts';
 import { listUpstreams } from './nginx/upstreams.ts';
 import { acceptAll, applyOptions, type Judge } from './options/apply-options.ts';
-
-const DEFAULT_TIMEOUT_MS = 60_000;
 
 export interface DataSources {
   readonly settings: ProxyOptions;

@@ -3,10 +3,12 @@ import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import {
   type AppliedList,
+  PUBLISHED_DRAINED_MAX,
   PUBLISHED_HELD_MAX,
   PUBLISHED_SERVICES_MAX,
   type PublishedTemplate,
 } from '../../model/renderer-report.ts';
+import { isOutOfService } from '../../model/services/catalog.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import {
   DEFAULT_PREFIXES,
@@ -41,7 +43,8 @@ function mergeAppliedLists(a: AppliedList | undefined, b: AppliedList): AppliedL
   const merge = (field: 'held' | 'unusable' | 'delayed'): string[] => [
     ...new Set([...(a[field] ?? []), ...(b[field] ?? [])]),
   ];
-  return { address, json, held: merge('held'), unusable: merge('unusable'), delayed: merge('delayed') };
+  const drained = address === '' || json === '' ? undefined : (a.drained ?? b.drained);
+  return { address, json, held: merge('held'), unusable: merge('unusable'), delayed: merge('delayed'), drained };
 }
 
 const markUnapplied = ({ address, json }: AppliedList): AppliedList => ({ address: address && '', json: json && '' });
@@ -128,8 +131,14 @@ export class AppliedServices {
       (name) => name !== ALL_SERVICES && (all.has(name) || (isTruncated && otherServices)),
     );
     const names = [...new Set([...latest, ...all.keys()])].slice(0, PUBLISHED_SERVICES_MAX).sort();
+    let room = PUBLISHED_DRAINED_MAX;
+    const limit = (list: AppliedList): AppliedList => {
+      const drained = list.drained?.filter(({ id }) => !list.unusable?.includes(id)).slice(0, room) ?? [];
+      room -= drained.length;
+      return drained.length === 0 ? limitIds(list) : { ...limitIds(list), drained };
+    };
     return {
-      services: Object.fromEntries(names.map((name) => [name, limitIds(all.get(name) ?? otherServices ?? {})])),
+      services: Object.fromEntries(names.map((name) => [name, limit(all.get(name) ?? otherServices ?? {})])),
       otherServices: otherServices && limitIds(otherServices),
       servicesTruncated: isTruncated || undefined,
     };
@@ -172,7 +181,11 @@ export class AppliedServices {
       const [address, json] = INSTANCE_LAYOUTS.map((layout) =>
         digestInstances(records.filter((record) => record.layout === layout).map(({ instance }) => instance)),
       );
-      return { address, json };
+      const drained = records.flatMap(({ instance }) => {
+        const { id, ip, port } = instance;
+        return isOutOfService(instance) && port !== 0 ? { id, ip, port } : [];
+      });
+      return drained.length === 0 ? { address, json } : { address, json, drained };
     };
     const list = delayed ? { ...read(), delayed: [...delayed] } : this.#getOrLoad(name, 'catalog', read);
     return catalog.hasDetails(name) ? list : { ...list, json: undefined };

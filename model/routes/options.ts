@@ -13,6 +13,9 @@ export interface RouteOptions {
   readonly isInvalid: boolean;
 }
 
+/** How long a proxy waits for an instance's response, unless the route sets `timeout`. */
+export const DEFAULT_TIMEOUT_MS = 60_000;
+
 export const NO_OPTIONS: RouteOptions = {
   grpc: false,
   https: false,

@@ -12,6 +12,11 @@ export function mergeRecords(records: Iterable<InstanceRecord>): InstanceRecord[
   return [...merged.values()];
 }
 
+/** Whether an operator or a stop has taken the instance out of service, as opposed to a failure. */
+export function isOutOfService({ state }: Pick<Instance, 'state'>): boolean {
+  return state === 'draining' || state === 'maintenance';
+}
+
 /** Whether outputs serve the instance. Outputs that need a port, TCP or a positive weight check that separately. */
 export function isUsable({ state }: Pick<Instance, 'state'>): boolean {
   return state === 'up';

@@ -4,7 +4,7 @@
  */
 import { type CertificateReport, isCertificateReport } from '../certificate-report.ts';
 import { isIntegerUpTo, isObject, isOptionalString, isString, isTime, parseObjectOrEmpty } from '../json.ts';
-import type { AppliedList } from '../renderer-report.ts';
+import { type AppliedList, isAppliedList } from '../renderer-report.ts';
 import type { Evidence } from './judge.ts';
 import { TRAFFIC_PREFIX } from './prefix.ts';
 
@@ -96,5 +96,5 @@ function isServiceRoutes(value: unknown): value is ServiceRoutes {
   if (certificates !== undefined && !isCertificateReport(certificates)) return false;
   const isVerdict = (each: unknown): boolean =>
     isObject(each) && [each.route, each.state].every(isString) && isOptionalString(each.reason);
-  return isString(node) && Array.isArray(routes) && routes.every(isVerdict) && isObject(applied);
+  return isString(node) && Array.isArray(routes) && routes.every(isVerdict) && isAppliedList(applied);
 }

@@ -1,7 +1,7 @@
 /** Drains, resumes or reweights instances, and waits until the change has taken effect. */
 
 import { groupBy } from '../../../model/grouping.ts';
-import { isUsable } from '../../../model/services/catalog.ts';
+import { isOutOfService, isUsable } from '../../../model/services/catalog.ts';
 import { addServiceDrain } from '../../../model/services/drain-record.ts';
 import { formatAddressKey } from '../../../model/services/hold-marker.ts';
 import {
@@ -13,6 +13,7 @@ import {
 import { CommandError, type Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { formatNameList } from './format.ts';
+import { waitForOpenRequests } from './open-requests.ts';
 import type { FleetReadScope, FleetView } from './read-fleet.ts';
 import { checkMinRemaining, type MinRemainingFlags } from './remaining.ts';
 import {
@@ -50,8 +51,6 @@ export interface OverrideChange {
 }
 
 export const AGENT_MAINTENANCE_HINT = 'end it on that node, for example with "consul maint -disable [-service ID]"';
-
-const isOutOfService = ({ state }: Instance): boolean => state === 'draining' || state === 'maintenance';
 
 export const DRAIN_CHANGE: OverrideChange = {
   edit: { update: (before) => addServiceDrain(before, undefined) },
@@ -198,6 +197,7 @@ async function waitUntilApplied(
     required: flags.wait ? ['instances', 'files', 'nodes'] : ['instances'],
   };
   const timeoutMs = flags.timeout ?? (flags.wait ? WAIT_TIMEOUT_MS : context.globals.commandTimeoutMs);
+  const deadline = flags.timeout === undefined ? undefined : { timeoutMs, atMs: performance.now() + timeoutMs };
   let duplicates: Instance[] = [];
   const files = await waitUntil(context, scope, timeoutMs, (view) => {
     duplicates = byService.flatMap(({ name, ids }) => findDuplicates(view, name, new Set(ids)));
@@ -214,6 +214,7 @@ async function waitUntilApplied(
       );
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
+  if (flags.wait && change.stopsTraffic) await waitForOpenRequests(context, scope, targets, deadline);
   return { files, duplicates };
 }
 

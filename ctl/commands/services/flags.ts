@@ -1,6 +1,7 @@
 /** Flags and help text shared by the service and node commands. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { createTimeoutOption } from './wait-until.ts';
+import { formatDuration } from '../../../lib/flags/duration.ts';
+import { createTimeoutOption, WAIT_TIMEOUT_MS } from './wait-until.ts';
 
 export function addSubcommand(parent: Command, usage: string, description: string, help: string): Command {
   return parent
@@ -16,8 +17,12 @@ export function addSubcommand(parent: Command, usage: string, description: strin
 
 export function addWaitFlags(command: Command): Command {
   return command
-    .option('--wait', 'wait until every renderer has removed the instances')
-    .addOption(createTimeoutOption());
+    .option('--wait', 'wait until every renderer has removed the instances, and their open requests have ended')
+    .addOption(
+      createTimeoutOption(
+        `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)}, plus the route's timeout for open requests)`,
+      ),
+    );
 }
 
 export const minRemainingOption = (): Option =>

@@ -8,7 +8,7 @@ import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { computeRenderedState, listUnusableIds } from '../../../model/fleet/rendered.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { formatPublishedKey, isReloadConfirmed } from '../../../model/renderer-report.ts';
+import { formatPublishedKey, isReloadConfirmed, type PublishedTemplate } from '../../../model/renderer-report.ts';
 import type { InstanceRecord } from '../../../model/services/layout.ts';
 import { formatNameList } from './format.ts';
 import { type FleetView, wasRead } from './read-fleet.ts';
@@ -34,6 +34,12 @@ export function listInstanceRecords({ records }: FleetView, service: string): In
   );
 }
 
+export function listReports({ records }: FleetView): { node: string; report: PublishedTemplate }[] {
+  return records.flatMap((part) =>
+    part.kind === 'file' && part.record !== undefined ? { node: part.node, report: part.record } : [],
+  );
+}
+
 /** If `removedIds` is given, other held instances are allowed to remain in the files. */
 export function listRenderedFiles(
   view: FleetView,
@@ -42,9 +48,7 @@ export function listRenderedFiles(
 ): RenderedFileStatus[] {
   const instances = listInstanceRecords(view, service);
   const reporting = new Set<string>();
-  const files = view.records.flatMap((part): RenderedFileStatus | [] => {
-    if (part.kind !== 'file' || part.record === undefined) return [];
-    const { node, record } = part;
+  const files = listReports(view).flatMap(({ node, report: record }): RenderedFileStatus | [] => {
     reporting.add(node);
     const rendered = computeRenderedState(record, service, instances, removedIds);
     if (rendered.state === 'unused') return [];

@@ -23,18 +23,31 @@ export function createTimeoutOption(
   });
 }
 
-/**
- * Rejects if the verdict is `failed`, or is still `pending` after `timeoutMs`. The watches behind a live view lag by
- * different amounts, so the final verdict is confirmed with a read at a single revision.
- */
+/** Rejects if the verdict is `failed`, or is still `pending` after `timeoutMs`. */
 export async function waitUntil<T>(
   context: Context,
   scope: FleetReadScope,
   timeoutMs: number,
   evaluate: (view: FleetView) => PollVerdict<T>,
 ): Promise<T> {
+  const verdict = await pollUntil(context, scope, timeoutMs, evaluate);
+  if (verdict.state === 'done') return verdict.result;
+  const timeoutNote = verdict.state === 'pending' ? `timed out after ${formatDuration(timeoutMs)}: ` : '';
+  throw new CommandError(timeoutNote + sanitizeForTerminal(verdict.reason));
+}
+
+/**
+ * Resolves to the first verdict that is not `pending`, or to the last one after `timeoutMs`. The watches behind a live view
+ * lag by different amounts, so the final verdict is confirmed with a read at a single revision.
+ */
+export async function pollUntil<T>(
+  context: Context,
+  scope: FleetReadScope,
+  timeoutMs: number,
+  evaluate: (view: FleetView) => PollVerdict<T>,
+): Promise<PollVerdict<T>> {
   const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), timeoutMs);
+  const timer = setTimeout(() => timeout.abort(), Math.max(timeoutMs, 0));
   try {
     const first = await readFleet(context, scope);
     let verdict = evaluate(first);
@@ -46,9 +59,7 @@ export async function waitUntil<T>(
         if (verdict.state !== 'pending') break;
       }
     }
-    if (verdict.state === 'done') return verdict.result;
-    const timeoutNote = verdict.state === 'pending' ? `timed out after ${formatDuration(timeoutMs)}: ` : '';
-    throw new CommandError(timeoutNote + sanitizeForTerminal(verdict.reason));
+    return verdict;
   } finally {
     clearTimeout(timer);
   }
