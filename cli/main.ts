@@ -132,7 +132,15 @@ async function runWithOwnSignals(
   };
   for (const name of STOP_SIGNALS) process.on(name, stopping);
   const onHandedOver = (): void => void setTimeout(() => process.exit(0), HANDOVER_EXIT_MS).unref();
-  return run(args, { onReady: () => manager.notifyReady(), onHandedOver, descriptors, openLog: createLogger });
+  // roster-registrator-shutdown.service waits for this text.
+  const onDrained = (): void => manager.status('drained');
+  return run(args, {
+    onReady: () => manager.notifyReady(),
+    onHandedOver,
+    onDrained,
+    descriptors,
+    openLog: createLogger,
+  });
 }
 
 function printOutput(text: string): number {

@@ -1,20 +1,17 @@
 /**
- * Stops a wrapped command: drains the service, waits, and then signals the command. Each additional stop signal skips a
+ * Stops a wrapped command: drains the service, and then signals the command. Each additional stop signal skips a
  * step.
  */
 
-import { sleep } from '../lib/async/wait.ts';
 import type { Logger } from '../lib/log/log.ts';
 import { type Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
 import { StopSignalDebouncer } from '../lib/process/stop-requests.ts';
 
 export interface StopOptions {
   program: Program;
-  /**
-   * Marks the service as draining and resolves to the time to wait, in milliseconds. Undefined if there is no service.
-   */
-  drain: (() => Promise<number>) | undefined;
-  /** Replaces SIGTERM. */
+  /** Drains the service until `skip` aborts at the latest. Undefined if there is no service. */
+  drain: ((skip: AbortSignal) => Promise<void>) | undefined;
+  /** Replaces SIGTERM. Default: the signal on which each process finishes its work. */
   stopSignal?: NodeJS.Signals | undefined;
   /** Delay between the stop signal and SIGKILL. If undefined, SIGKILL is never sent. */
   killAfterMs: number | undefined;
@@ -67,21 +64,16 @@ export class StopSequence {
   }
 
   async #begin(name: NodeJS.Signals, killAfterMs: number | undefined): Promise<void> {
-    const { log, drain } = this.#options;
     if (this.#hasStarted) return;
     this.#hasStarted = true;
     this.#options.onBegin();
-    if (drain !== undefined) {
-      const drainMs = await drain();
-      log.info({ signal: name, drainMs }, 'draining the service before stopping');
-      await sleep(drainMs, this.#skipDrain.signal);
-    }
+    if (this.#options.drain !== undefined) await this.#options.drain(this.#skipDrain.signal);
     if (!this.#skipDrain.signal.aborted) this.#deliver(name, killAfterMs);
   }
 
   #deliver(name: NodeJS.Signals, killAfterMs: number | undefined): void {
     this.#isSignalDelivered = true;
-    const { program, stopSignal = 'SIGTERM' } = this.#options;
+    const { program, stopSignal } = this.#options;
     program.stop(name === 'SIGTERM' ? stopSignal : name, killAfterMs);
   }
 }

@@ -21,8 +21,8 @@ const EXIT_WRAPPER_FAILED = 125;
 
 /** The command's service registration. */
 export interface CommandRegistration {
-  /** Resolves to the time that clients need to observe the drain, in milliseconds. */
-  drain(): Promise<number>;
+  /** Marks the service as draining, and then waits for its clients to leave, until `skip` aborts at the latest. */
+  drain(skip: AbortSignal): Promise<void>;
   close(): Promise<unknown>;
 }
 
@@ -81,7 +81,7 @@ export class Supervisor {
         await relay.settled;
         if (updater === undefined || this.#stopSignal !== undefined) return status;
         if (this.#interruptedAtMs !== undefined && !isRestart) return status;
-        const drained = registration?.drain();
+        const drained = registration?.drain(AbortSignal.abort());
         if (!isRestart && !(await updater.recover(status, isFirst))) return status;
         await Promise.all([drained, this.#program?.allExited]);
         await relay.settled;
@@ -111,7 +111,7 @@ export class Supervisor {
     const program = this.#start();
     updater?.onStarted();
     const serving = new AbortController();
-    const drain = registration && (() => registration.drain());
+    const drain = registration && ((skip: AbortSignal) => registration.drain(skip));
     const stop = new StopSequence({ program, drain, stopSignal, killAfterMs, log, onBegin: () => serving.abort() });
     this.#program = program;
     this.#stop = stop;

@@ -6,7 +6,7 @@ source "$(dirname "$0")/../common.sh"
 export PROXY_PORT=${PROXY_PORT:-8080}
 
 for name in web-1 web-2; do
-  start $name roster registrator exec --name web --id $name --ip 127.0.0.1 --port 0 --drain 1s \
+  start $name roster registrator exec --name web --id $name --ip 127.0.0.1 --port 0 \
     -- node "$example/app.mjs" $name
 done
 

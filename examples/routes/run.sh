@@ -8,7 +8,7 @@ port=${PROXY_PORT:-8080}
 
 # serve NAME ROUTE
 serve() {
-  start "$1" roster registrator exec --name "$1" --ip 127.0.0.1 --port 0 --route "$2" --drain 1s \
+  start "$1" roster registrator exec --name "$1" --ip 127.0.0.1 --port 0 --route "$2" \
     -- node "$example/../nginx/app.mjs" "$1"
 }
 serve shop shop.localhost

@@ -8,6 +8,7 @@ import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import { type Logger, silentLogger } from '../../lib/log/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
+import { isUsable } from '../../model/services/catalog.ts';
 import type { Override } from '../../model/services/override.ts';
 import { LocalNode } from '../catalog/local-node.ts';
 import { createEncodeErrorLogger } from '../layouts/entries.ts';
@@ -26,9 +27,9 @@ import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
 import { UnpublishedRoutes } from './unpublished-routes.ts';
 
 /**
- * Determines what happens to the keys when the agent stops. `release` deletes them, `keep` leaves them until their TTL
- * expires, and `drain` marks the services as draining for `ms` milliseconds before deleting them. `restart` is like
- * `keep`, but readers may still hold the services if the next agent starts too late.
+ * Determines what happens to the keys when the agent stops. `release` deletes them, `keep` leaves them as a crash
+ * does, and `drain` marks the services as draining for `ms` milliseconds before deleting them. `restart` is like `keep`,
+ * but always leaves the node's record for the next agent.
  */
 export type StopPolicy =
   | { readonly kind: 'release' }
@@ -68,6 +69,8 @@ export interface RunningAgent extends Pick<ServiceCollector, 'reload' | 'definit
    * permission is denied for the service `name` (any service by default).
    */
   flush(timeoutMs: number, name?: string): Promise<boolean>;
+  /** Marks all services as draining, for as long as the agent runs. */
+  drain(): void;
   /**
    * Stops the agent and, depending on the policy, deregisters its services. Aborting `skipDrain` ends a drain early.
    */
@@ -229,10 +232,14 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       overrideSource = source;
     },
     flush: (timeoutMs, name) => flush(writer, timeoutMs, name),
+    drain: () => state.drain(),
     async close(policy = { kind: 'release' }, skipDrain) {
       gathering.abort();
+      const isKept = policy.kind === 'keep' || policy.kind === 'restart';
+      // Instances that serve without an agent are a problem, which the node's record makes visible.
+      const isAbandoning = isKept && !isReplica && [...state.services().values()].some(isUsable);
       // Save first, so that a process killed during deregistration does not leave healthy state on disk.
-      const saved = collector.saveState(policy.kind === 'keep' || policy.kind === 'restart');
+      const saved = collector.saveState(isKept);
       if (policy.kind === 'drain' && state.services().size > 0) {
         state.drain();
         await flush(writer, callTimeoutMs);
@@ -240,8 +247,8 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       }
       // Delete the keys first, so that a slow source shutdown does not keep dead services registered.
       const [leases] = await Promise.all([
-        writer.close(policy.kind === 'drain' ? 'release' : policy.kind),
-        deps.reporter?.close(policy.kind === 'restart'),
+        writer.close(isKept ? 'keep' : 'release'),
+        deps.reporter?.close(policy.kind === 'restart' || isAbandoning),
       ]);
       await Promise.all([
         collector.close(),

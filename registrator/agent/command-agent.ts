@@ -23,9 +23,7 @@ import { type AgentStore, startAgent } from './agent.ts';
 import type { AgentOptions } from './agent-options.ts';
 import { findOwnAddress } from './agent-options.ts';
 import { OverrideWatch } from './overrides.ts';
-
-/** How long to wait for the store before forwarding a stop signal. */
-export const SHUTDOWN_FLUSH_TIMEOUT_MS = 2_000;
+import { type ReleaseDeps, SHUTDOWN_FLUSH_TIMEOUT_MS, waitForRelease } from './release-wait.ts';
 
 export interface ExecOptions
   extends Pick<AgentOptions, 'hostname' | 'layouts' | 'ttlSeconds' | 'onChange' | 'address' | 'allowLoopback'> {
@@ -40,7 +38,7 @@ export interface ExecOptions
   routes?: readonly string[] | undefined;
   /** Health checks, which start once the command is listening. */
   checks?: readonly CheckDefinition[];
-  /** Delay between starting the drain and sending the stop signal to the command. */
+  /** The minimum time between starting the drain and sending the stop signal to the command. */
   drainMs?: number;
   /** Replaces SIGTERM. */
   stopSignal?: NodeJS.Signals | undefined;
@@ -53,6 +51,8 @@ export type ExecDeps = AgentStore & {
   log: Logger;
   /** The store to read overrides from. */
   overrides?: KeyCalls | undefined;
+  /** The store in which the load balancers confirm a drain. */
+  balancers?: ReleaseDeps['store'];
   reporter?: NodeReporter | undefined;
   updater?: Updater | undefined;
   /** Source of signals, usually `process`. */
@@ -106,16 +106,9 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
     if (listening !== undefined && !signal.aborted) source.register(listening, report);
   };
   const registration: CommandRegistration = {
-    async drain() {
+    async drain(skip) {
       // An unregistered service has no clients to drain.
-      if (!source.drain()) return 0;
-      if (!(await agent.flush(SHUTDOWN_FLUSH_TIMEOUT_MS))) {
-        log.warn(
-          {},
-          `no response from the cluster within ${SHUTDOWN_FLUSH_TIMEOUT_MS} ms; stopping the command anyway`,
-        );
-      }
-      return options.drainMs ?? 0;
+      if (source.drain()) await waitForRelease({ agent, store: deps.balancers, log }, options.drainMs ?? 0, skip);
     },
     close: () => Promise.all([agent.close(), overrides?.close()]),
   };

@@ -45,6 +45,7 @@ import { buildServiceOptions, type ServiceFlags } from './flags/service-flags.ts
 import { addVariableAttributes, parseHostOrDomain, parseListenFlag, parseStopPolicy } from './flags/values.ts';
 import type { KubernetesCluster } from './kubernetes/cluster.ts';
 import { CountingLogger, checkFilesDirectory, describeOmittedServices } from './once.ts';
+import { HostShutdown } from './startup/host-shutdown.ts';
 import { type OpenedRegistry, openRegistry } from './startup/open-registry.ts';
 import { openServers } from './startup/open-servers.ts';
 import { RESTART_SIGNAL, runUntilSignal, StopSignals } from './startup/stop-signals.ts';
@@ -148,11 +149,11 @@ export function addAgentFlags(command: Command): Command {
     .addOption(
       new Option(
         '--on-stop <policy>',
-        'shutdown behavior: release (deregister services immediately), keep (leave them registered until the TTL ' +
-          'expires) or drain:DURATION (drain them, then deregister)',
+        'what a stop does to the instances: keep (leave them registered, as a crash does), release (deregister them ' +
+          'immediately) or drain:DURATION (drain them, then deregister)',
       )
         .argParser(parseStopPolicy)
-        .default({ kind: 'release' }, 'release'),
+        .default({ kind: 'keep' }, 'keep'),
     )
     .option('--cleanup', "at startup, search the whole store for this host's stale gliderlabs/registrator keys")
     .optionsGroup('Operation:')
@@ -363,6 +364,10 @@ async function runUntilStopped(
     await agent.close({ kind: 'keep' });
     throw error;
   });
+  // A replica's instances run on other hosts.
+  const shutdown = kubernetes
+    ? undefined
+    : new HostShutdown(signals, { agent, store: store.client, log }, context.onDrained);
   const { docker, files } = options;
   log.info({ layouts: options.layouts?.map(({ root }) => root), docker, files }, 'agent started');
   void agent.ready.then(context.onReady);
@@ -378,7 +383,7 @@ async function runUntilStopped(
   const stopSignal = flags.once
     ? await Promise.race([stop.firstSignal, agent.ready.then(() => undefined)])
     : await stop.firstSignal;
-  const policy = chooseStopPolicy(stopSignal, flags);
+  const policy: StopPolicy = (await shutdown?.close()) ? { kind: 'release' } : chooseStopPolicy(stopSignal, flags);
   const services = [...agent.services().values()];
   const omitted = describeOmittedServices(services, options.layouts ?? []);
   // Address rules that match no containers are probably misspelled.

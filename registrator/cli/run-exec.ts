@@ -30,6 +30,7 @@ import type { Environment } from '../../lib/flags/environment.ts';
 import { findFreePort } from '../../lib/net/free-port.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { type ExecOptions, identifyService, runExec } from '../agent/command-agent.ts';
+import { DEFAULT_DRAIN_MS } from '../agent/release-wait.ts';
 import type { AgentCliContext } from './context.ts';
 import { buildServiceOptions, type ServiceFlags } from './flags/service-flags.ts';
 import { openRegistry } from './startup/open-registry.ts';
@@ -66,9 +67,9 @@ export function addExecFlags(command: Command): Command {
     )
     .option(
       '--drain <time>',
-      'how long to drain the service before sending the stop signal, in milliseconds or as a duration such as 5s',
+      'minimum time to drain the service before sending the stop signal, in milliseconds or as a duration such as 5s',
       parseDurationFlag,
-      0,
+      DEFAULT_DRAIN_MS,
     )
     .addOption(stopSignalOption())
     .addOption(killAfterOption())
@@ -123,6 +124,7 @@ export async function runWrappedCommand(
       registry: store.registry,
       records: client !== undefined,
       markers: client,
+      balancers: client,
       overrides: flags.overrides ? client : undefined,
       reporter: client && new NodeReporter(client, { node, role: 'agent', identity, reads, ttlSeconds, log }),
       log,

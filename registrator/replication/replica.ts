@@ -253,7 +253,7 @@ export class Replica implements Writer {
     this.#term = undefined;
     log.info({ cluster }, 'stepping down as leader');
     // The `restart` policy leaves the keys and hold markers in place for the next leader.
-    await Promise.all([this.#publish(term), reconciler.close('restart')]);
+    await Promise.all([this.#publish(term), reconciler.close('keep')]);
   }
 
   async #warnIfRenamed(options: CallOptions): Promise<void> {

@@ -236,8 +236,9 @@ export class Reconciler implements Writer {
 
   async #release(mode: CloseMode): Promise<void> {
     try {
-      if (mode !== 'restart') await this.#markers?.release({ timeoutMs: this.#options.callTimeoutMs });
-      if (mode !== 'release' || this.#leases.live.length === 0) return;
+      if (mode === 'keep') return;
+      await this.#markers?.release({ timeoutMs: this.#options.callTimeoutMs });
+      if (this.#leases.live.length === 0) return;
       await this.#leases.revoke();
       this.#storedKeys.forgetAll();
       this.#announcer.compare(new Map(), this.#storedKeys.pairs);

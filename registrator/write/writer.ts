@@ -6,8 +6,8 @@ import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import { withTimeout } from '../../lib/async/wait.ts';
 import type { Registry } from './registries/registry.ts';
 
-/** `keep` leaves the instances in place until their leases expire. `restart` also keeps their hold markers. */
-export type CloseMode = 'release' | 'keep' | 'restart';
+/** `keep` leaves the instances and their hold markers in place, as a crash does. */
+export type CloseMode = 'release' | 'keep';
 
 /** Store write status, as shown to operators. */
 export interface WriteStatus {

@@ -40,6 +40,7 @@ describe.skipIf(chromiumPath === undefined)('change attribution in the console',
       '10.0.0.7',
       '--user',
       'fleet:pass',
+      '--on-stop=release',
     );
   const open = (hash: string) => page.goto(`${member.url}/console/#/${hash}`);
   const read = async (key: string) => Buffer.from((await client.get(key))?.value ?? '').toString();

@@ -185,7 +185,7 @@ describe.skipIf(!canRun)('systemd units', () => {
     expect(await systemd.run('systemctl list-units --failed --plain --no-legend "roster*"')).toBe('');
   });
 
-  it('keep services registered across an agent restart, but not after a stop', async () => {
+  it('keep services registered across a restart and a stop of the agent', async () => {
     const body = JSON.stringify({ key: btoa('/services/'), range_end: btoa('/services0') });
     const script = `fetch("http://127.0.0.1:2379/v3/kv/range", { method: "POST", body: process.argv[1] })
       .then((response) => response.text()).then(console.log)`;
@@ -197,9 +197,9 @@ describe.skipIf(!canRun)('systemd units', () => {
     // Package upgrades use try-restart.
     await systemd.run('systemctl restart roster-registrator && systemctl try-restart roster-registrator');
     expect(await readCreateRevision()).toBe(before);
-    await systemd.run('systemctl stop roster-registrator');
-    expect(await readCreateRevision()).toBeUndefined();
-    await systemd.run('systemctl stop roster');
+    await systemd.run('systemctl stop roster-registrator; systemctl start roster-registrator');
+    expect(await readCreateRevision()).toBe(before);
+    await systemd.run('systemctl stop roster-registrator roster');
   });
 
   it(

@@ -231,22 +231,26 @@ describe.each([
     await readers.reach('b');
   });
 
-  it.each(['release', 'keep'] as const)(
-    'holds nothing after stopping in %s mode, even though the port is open',
-    async (kind) => {
-      const { folder, hosts, readers } = await startDeployment('a');
-      // Otherwise a reader could still be loading the marker, and `resolve` would apply its guard.
-      hosts[0]!.relay.cut();
-      await readers.reach('a*');
-      hosts[0]!.relay.restore();
-      await readers.reach('a');
-      await hosts[0]!.agent.flush(30_000);
-      await hosts[0]!.agent.close({ kind });
-      await readers.reach('');
-      await poll(async () => JSON.parse(await readFile(join(folder, 'app'), 'utf8')).catalog.lists).toEqual([]);
-      expect((await client.getPrefix(`${MARKERS_PREFIX}${name}/`)).kvs).toEqual([]);
-    },
-  );
+  it('holds the last instance of an agent that has stopped, as it does after a crash', async () => {
+    const { hosts, readers } = await startDeployment('a');
+    await hosts[0]!.agent.flush(30_000);
+    await hosts[0]!.agent.close({ kind: 'keep' });
+    await readers.reach('a*');
+  });
+
+  it('holds nothing after its agent has released it, even though the port is open', async () => {
+    const { folder, hosts, readers } = await startDeployment('a');
+    // Otherwise a reader could still be loading the marker, and `resolve` would apply its guard.
+    hosts[0]!.relay.cut();
+    await readers.reach('a*');
+    hosts[0]!.relay.restore();
+    await readers.reach('a');
+    await hosts[0]!.agent.flush(30_000);
+    await hosts[0]!.agent.close({ kind: 'release' });
+    await readers.reach('');
+    await poll(async () => JSON.parse(await readFile(join(folder, 'app'), 'utf8')).catalog.lists).toEqual([]);
+    expect((await client.getPrefix(`${MARKERS_PREFIX}${name}/`)).kvs).toEqual([]);
+  });
 
   it('holds nothing with hold=false', async () => {
     const { readers, cut } = await startDeployment('a', { hold: 'false' });

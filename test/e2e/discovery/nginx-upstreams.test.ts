@@ -50,6 +50,7 @@ describe.skipIf(missingPackages.length > 0)(
       const actor = spawnNode(
         [rosterMain, 'registrator', '--endpoints', store.endpoint, '--docker', docker.host, '--files', services].concat(
           ['--ip', '127.0.0.1', '--hostname', 'road', '--ttl', String(TTL_SECONDS), '--log-level', 'info'],
+          '--on-stop=release',
         ),
       );
       await actor.waitForLog('agent started');

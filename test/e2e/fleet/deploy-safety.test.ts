@@ -44,10 +44,14 @@ describe('service and node commands', () => {
     expect,
   }) =>
     withDeployment(async (deployment) => {
-      const agent = await deployment.startAgent('a', [
-        { name: 'web', port: 81 },
-        { name: 'batch', port: 82 },
-      ]);
+      const agent = await deployment.startAgent(
+        'a',
+        [
+          { name: 'web', port: 81 },
+          { name: 'batch', port: 82 },
+        ],
+        ['--on-stop=release'],
+      );
       await startRenderer(deployment, { out: '{{len (service "web")}} {{len (service "wbe")}} {{len services}}' });
       await deployment.waitForOutput('service list', /batch +1\/1 +healthy\nwbe +0\/0 +no instances\nweb +1\/1/);
       await agent.stop();

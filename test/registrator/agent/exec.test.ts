@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { type ExecOptions, runExec, SHUTDOWN_FLUSH_TIMEOUT_MS } from '../../../registrator/agent/command-agent.ts';
+import { type ExecOptions, runExec } from '../../../registrator/agent/command-agent.ts';
+import { SHUTDOWN_FLUSH_TIMEOUT_MS } from '../../../registrator/agent/release-wait.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { freePort } from '../../support/ports.ts';
 import { createRecordingLog, type RunningStore, readContents, recordEvents, startRelay, startStore } from '../store.ts';
@@ -278,7 +279,7 @@ describe('a wrapped command', () => {
       signals.emit('SIGTERM');
       expect(await code).toBe(5);
       expect(log.lines).toContain(
-        `warn no response from the cluster within ${SHUTDOWN_FLUSH_TIMEOUT_MS} ms; stopping the command anyway`,
+        `warn no response from the cluster within ${SHUTDOWN_FLUSH_TIMEOUT_MS} ms; stopping anyway`,
       );
     } finally {
       proxiedClient.close();

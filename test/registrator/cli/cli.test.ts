@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { freePort } from '../../support/ports.ts';
@@ -96,27 +96,52 @@ describe('against a running store', () => {
       ),
     );
 
-  it('the agent registers a service from a file and deregisters it on SIGTERM', async () => {
+  it('the agent leaves its instances registered on SIGTERM, unless its host is shutting down', async () => {
     await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
     const signals = new EventEmitter();
     const changes: string[] = [];
-    const status = runRegistrator(
-      ['--no-docker', '--files', directory, '--prefix', 'site/', '--hostname', 'h1', '--ip', '10.0.0.9', '--ttl', '5'],
-      {
-        env: { ETCDCTL_ENDPOINTS: store.endpoint },
-        signals,
-        log: createRecordingLog(),
-        onChange: ({ kind, key }) => void changes.push(`${kind} ${key}`),
-      },
-    );
-    await eventually('registered', async () => Object.keys(await readPairs()).length === 1);
-    expect(await readPairs()).toEqual({ '/site/db/h1:db:5432': '10.0.0.9:5432' });
+    const [ready, drained] = [vi.fn(), vi.fn()];
+    const start = () =>
+      runRegistrator(
+        [
+          '--no-docker',
+          '--files',
+          directory,
+          '--prefix',
+          'site/',
+          '--hostname',
+          'h1',
+          '--ip',
+          '10.0.0.9',
+          '--ttl',
+          '120',
+        ],
+        {
+          env: { ETCDCTL_ENDPOINTS: store.endpoint },
+          signals,
+          log: createRecordingLog(),
+          onChange: ({ kind, key }) => void changes.push(`${kind} ${key}`),
+          onReady: ready,
+          onDrained: drained,
+        },
+      );
+    const first = start();
+    await eventually('registered', () => ready.mock.calls.length === 1);
     // Service managers send SIGHUP to request a reload.
     expect(signals.emit('SIGHUP')).toBe(true);
     signals.emit('SIGTERM');
-    expect(await status).toBe(0);
+    expect(await first).toBe(0);
+    expect(await readPairs()).toEqual({ '/site/db/h1:db:5432': '10.0.0.9:5432' });
+    expect(changes).toEqual(['up /site/db/h1:db:5432']);
+
+    const second = start();
+    await eventually('adopted', () => ready.mock.calls.length === 2);
+    signals.emit('SIGPWR');
+    await eventually('drained', () => drained.mock.calls.length === 1);
     expect(await readPairs()).toEqual({});
-    expect(changes).toEqual(['up /site/db/h1:db:5432', 'down /site/db/h1:db:5432']);
+    signals.emit('SIGTERM');
+    expect(await second).toBe(0);
+    expect(changes.at(-1)).toBe('down /site/db/h1:db:5432');
     expect(signals.eventNames()).toEqual([]);
   });
 

@@ -95,7 +95,7 @@ it('registers new instances before it ends the holds of its expired ones', async
 
 it("registers new instances before it ends the holds of a previous leader's", async () => {
   const { reconciler } = await start(buildVersion(1, 3), true);
-  const [lease] = await reconciler.close('restart');
+  const [lease] = await reconciler.close('keep');
   await client.leaseRevoke(lease!);
   expect(await findShortestList(() => start(buildVersion(2, 3), true))).toBe(3);
 });
@@ -119,5 +119,5 @@ it.each([
   vi.spyOn(registry, 'write').mockRejectedValue(rosterError(code));
   void replace(buildVersion(1, 4));
   await expect.poll(() => reconciler.status.trouble).not.toBe('');
-  expect(await reconciler.close('restart')).toHaveLength(count);
+  expect(await reconciler.close('keep')).toHaveLength(count);
 });

@@ -124,9 +124,14 @@ describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
       const renderers = await Promise.all([startRenderer(fixture, 'lb-1'), startRenderer(fixture, 'lb-2')]);
       await fixture.waitForOutput('service explain web', /lb-1: up to date\n.*lb-2: up to date/);
       await ok('service weight web app-2:web:82 5');
-      expect(await ok(['service', 'drain', 'web', '--node', 'app-2', '-m', 'kernel upgrade', '--wait'])).toBe(
-        'Draining app-2:web:82. Removed from nginx.conf on lb-1 and lb-2.\n',
-      );
+      // The template reads keys, which do not say that an instance is draining.
+      expect(
+        await fixture.ctl(['service', 'drain', 'web', '--node', 'app-2', '-m', 'kernel upgrade', '--wait']),
+      ).toMatchObject({
+        code: 0,
+        stdout: 'Draining app-2:web:82. Removed from nginx.conf on lb-1 and lb-2.\n',
+        stderr: 'Warning: requests from lb-1 and lb-2 may still be open; they cannot be counted\n',
+      });
       expect([fixture.read('lb-1/nginx.conf'), fixture.read('lb-2/nginx.conf')]).toEqual(
         Array(2).fill('server 127.0.0.1:81;\n'),
       );
@@ -186,7 +191,7 @@ describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
         const startWeb = () => fixture.startAgent('app-1', [{ name: 'web', port }], ['--ttl', '4']);
         const [first, clean, old] = await Promise.all([
           startWeb(),
-          fixture.startAgent('app-2', [{ name: 'api', port: 82 }]),
+          fixture.startAgent('app-2', [{ name: 'api', port: 82 }], ['--on-stop', 'release']),
           fixture.startAgent('app-3', [{ name: 'api', port: 83 }], [], 'old:pw'),
           startRenderer(fixture, 'lb-1'),
         ]);

@@ -34,12 +34,12 @@ describe('an agent with a state directory', () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  async function start(): Promise<void> {
+  async function start(...flags: string[]): Promise<void> {
     const signals = new EventEmitter();
     const args = ['--no-docker', '--endpoints', store.endpoint, '--hostname', 'h1', '--ip', '10.0.0.7', '--ttl', '120'];
     args.push('--api', `${port}`, '--files', join(directory, 'services'), '--state-dir', join(directory, 'state'));
     await new Promise<void>((onReady) => {
-      const exited = runRegistrator(args, { env: {}, signals, log: createRecordingLog(), onReady });
+      const exited = runRegistrator([...args, ...flags], { env: {}, signals, log: createRecordingLog(), onReady });
       stopAgent = (signal) => {
         signals.emit(signal);
         return exited;
@@ -61,7 +61,7 @@ describe('an agent with a state directory', () => {
   const listRegisteredKeys = async (): Promise<string[]> =>
     Object.keys((await readContents(client, '/services/')).pairs);
 
-  it('restarts seamlessly on SIGUSR2, and keeps only maintenance state after SIGTERM', async () => {
+  it('restarts seamlessly on SIGUSR2 and SIGTERM, and keeps only maintenance state after it has deregistered', async () => {
     await defineService({ name: 'file', id: 'a', port: 1, check: { ttl: '10m', rise: 3, interval: '100ms' } });
     await start();
     await callApi('POST', '/services', { name: 'api', id: 'a', port: 2, keep: true, check: { ttl: '10m' } });
@@ -82,11 +82,13 @@ describe('an agent with a state directory', () => {
     const records = await readRecords();
     const keys = await listRegisteredKeys();
 
-    expect(await stopAgent!('SIGUSR2')).toBe(0);
-    await start();
-    expect(await listRegisteredKeys()).toEqual(keys);
-    expect(JSON.parse(await callApi('GET', '/v1/agent/checks'))).toEqual(JSON.parse(checks));
-    expect(await readRecords()).toEqual(records);
+    for (const signal of ['SIGTERM', 'SIGUSR2'] as const) {
+      expect(await stopAgent!(signal)).toBe(0);
+      await start('--on-stop=release');
+      expect(await listRegisteredKeys()).toEqual(keys);
+      expect(JSON.parse(await callApi('GET', '/v1/agent/checks'))).toEqual(JSON.parse(checks));
+      expect(await readRecords()).toEqual(records);
+    }
 
     await stopAgent!('SIGTERM');
     await start();

@@ -102,7 +102,15 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
       const signals = new EventEmitter();
       try {
         await writeFile(join(directory, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\nip = "10.0.0.9"\n');
-        const args = ['--no-docker', '--files', directory, '--hostname', 'h1', `redis://:pw@${server.endpoint}`];
+        const args = [
+          '--no-docker',
+          '--files',
+          directory,
+          '--hostname',
+          'h1',
+          '--on-stop=release',
+          `redis://:pw@${server.endpoint}`,
+        ];
         const status = runRegistrator(args, { env: {}, signals, log: silentLogger });
         await eventually('registered', () => redis.get('/services/db/h1:db:5432'));
         expect(await redis.get('/services/db/h1:db:5432')).toBe('10.0.0.9:5432');
