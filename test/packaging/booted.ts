@@ -3,6 +3,7 @@
  * writable cgroups.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -97,9 +98,15 @@ export class BootedSystemd {
     return (await promisify(execFile)('nsenter', args)).stdout;
   }
 
+  async powerOff(): Promise<void> {
+    const exited = once(this.#unshareProcess, 'exit');
+    await this.run('systemctl --no-block start poweroff.target');
+    await exited;
+  }
+
   async stop(): Promise<void> {
     const exited = new Promise((resolve) => this.#unshareProcess.once('exit', resolve));
-    if (this.#unshareProcess.exitCode === null) {
+    if (this.#unshareProcess.exitCode === null && this.#unshareProcess.signalCode === null) {
       // Killing systemd terminates every process in its namespace, and `unshare` waits for that. Until `unshare` has
       // forked, the PID is 0, which would signal our own process group.
       process.kill(this.pid || this.#unshareProcess.pid!, 'SIGKILL');

@@ -27,20 +27,21 @@ const runShell = (script: string) => execFileSync('sh', ['-ec', `PATH=$PATH:/usr
 export class DebianHosts {
   /** Contains `ssh` and `scp`. */
   readonly bin: string;
-  readonly #sharedDir: string;
+  /** Mounted at /opt/program on every host. */
+  readonly sharedDir: string;
   readonly #root: string;
   readonly #hosts = new Map<string, BootedSystemd>();
 
   /** The hosts start with `archive` installed. */
   constructor(directory: string, root: string, archive = resolveDebianPackagePath()) {
     this.bin = join(directory, 'bin');
-    this.#sharedDir = join(directory, 'shared');
+    this.sharedDir = join(directory, 'shared');
     this.#root = root;
     mkdirSync(this.bin);
     for (const [name, text] of Object.entries(SSH_STUBS)) {
       writeFileSync(join(this.bin, name), `#!/bin/sh -e\n${text}\n`, { mode: 0o755 });
     }
-    cpSync(archive, join(this.#sharedDir, 'roster.deb'));
+    cpSync(archive, join(this.sharedDir, 'roster.deb'));
     // Pin the MAC address. Otherwise the bridge changes it when a host leaves.
     runShell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
       ip address add ${TEST_ADDRESS}/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);
@@ -48,7 +49,7 @@ export class DebianHosts {
 
   /** `address` must be in the range 10.0.0.1 to 10.0.0.9. With `/` as its root, a host has the local machine's packages. */
   async boot(address: string, root = this.#root): Promise<void> {
-    const host = await BootedSystemd.boot(this.#sharedDir, root);
+    const host = await BootedSystemd.boot(this.sharedDir, root);
     this.#hosts.set(address, host);
     const state = () => host.run('systemctl is-system-running || true').catch(() => '');
     await vi.waitUntil(async () => /running|degraded/.test(await state()), { timeout: 60_000, interval: 200 });
@@ -75,9 +76,15 @@ export class DebianHosts {
 
   /** Disconnects the host before stopping it, so that its peers do not see their connections close. */
   async destroy(address: string): Promise<void> {
-    runShell(`ip link delete host${address.at(-1)} || true`);
+    runShell(`ip link delete host${address.at(-1)} 2> /dev/null || true`);
     await this.#hosts.get(address)!.stop();
     this.#hosts.delete(address);
+  }
+
+  /** Resolves once systemd has stopped every unit. */
+  async powerOff(address: string): Promise<void> {
+    await this.#hosts.get(address)!.powerOff();
+    await this.destroy(address);
   }
 
   async readLogs(): Promise<string> {
