@@ -90,6 +90,11 @@ export abstract class ManagedKeys extends EventEmitter<ManagedKeysEvents> implem
     return false;
   }
 
+  /** Other keys on which the desired keys depend, each with the revision at which it was read. */
+  protected listInputs(): readonly (readonly [key: string, revision: number])[] {
+    return [];
+  }
+
   /** Runs before each reconciliation. */
   protected async beforeWrite(_options: CallOptions): Promise<void> {}
   /** Runs after each reconciliation. `lease` is undefined if another writer has taken over a key. */
@@ -215,7 +220,8 @@ export abstract class ManagedKeys extends EventEmitter<ManagedKeysEvents> implem
   async #waitUntilDue(revision: number | undefined, wake: AbortController): Promise<void> {
     if (wake.signal.aborted) return;
     const keys = [...this.wanted().keys()];
-    const ownKeys = new Set(keys.map(keyBytes));
+    const inputs = this.listInputs();
+    const ownKeys = new Set([...keys, ...inputs.map(([key]) => key)].map(keyBytes));
     const { watchPrefix, allowWriteOnly } = this.#policy;
     const waitForChange = async (key: string, start_revision: number, until: AbortSignal): Promise<void> => {
       let wasInterrupted = false;
@@ -252,6 +258,7 @@ export abstract class ManagedKeys extends EventEmitter<ManagedKeysEvents> implem
       Promise.race([
         sleep(VERIFY_INTERVAL_MS, until),
         ...(revision === undefined ? [] : watched.map((key) => waitForChange(key, revision + 1, until))),
+        ...inputs.map(([key, readAt]) => waitForChange(key, readAt + 1, until)),
       ]),
     );
   }

@@ -24,10 +24,13 @@ import {
   normalizePrefix,
   serializeInstance,
 } from '../../model/services/layout.ts';
+import { formatNodeDrainKey, isNodeDrainRecord } from '../../model/services/node-drain.ts';
 import type { CallOptions } from '../kv/api.ts';
 import { checkName, createOptionNameCheck, invalidOption } from '../kv/call-options.ts';
-import { encodeValue } from '../kv/key.ts';
+import { ignoreDenial } from '../kv/denial.ts';
+import { decodeText, encodeValue } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
+import { get, getKeyValueAt } from '../kv/txn.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import type { KeptKey } from '../presence/kept-key.ts';
 import { KEEP_OPTION_NAMES, KEEP_TTL_SECONDS, type KeepOptions, ManagedKeys } from '../presence/kept-keys.ts';
@@ -120,7 +123,9 @@ export class Registration extends ManagedKeys {
   readonly #options: RegisterOptions;
   readonly #layouts: readonly Layout[];
   #details: StoredDetails;
-  #state: ServiceState = 'up';
+  #isDraining = false;
+  /** Undefined if the user may not read the drain of this node. */
+  #nodeDrain: { readonly key: string; readonly revision: number; readonly isDrained: boolean } | undefined;
   readonly #client: KeyCalls;
   readonly #marker: InstanceMarker | undefined;
   #readsRecord: KeptKey | undefined;
@@ -189,7 +194,7 @@ export class Registration extends ManagedKeys {
    * `close`.
    */
   drain(): Promise<void> {
-    this.#state = 'draining';
+    this.#isDraining = true;
     return this.written();
   }
 
@@ -203,7 +208,24 @@ export class Registration extends ManagedKeys {
     );
   }
 
+  get #state(): ServiceState {
+    return this.#isDraining || this.#nodeDrain?.isDrained ? 'draining' : 'up';
+  }
+
+  protected override listInputs(): [key: string, revision: number][] {
+    return this.#nodeDrain === undefined || this.#isDraining ? [] : [[this.#nodeDrain.key, this.#nodeDrain.revision]];
+  }
+
+  async #readNodeDrain(options: CallOptions): Promise<void> {
+    const key = formatNodeDrainKey(hostname());
+    const read = await this.#client.txn({ success: [get(key)] }, options).catch(ignoreDenial);
+    const pair = read && getKeyValueAt(read, 0);
+    const isDrained = pair !== undefined && isNodeDrainRecord(decodeText(pair.value));
+    this.#nodeDrain = read && { key, revision: read.header!.revision, isDrained };
+  }
+
   protected override async beforeWrite(options: CallOptions): Promise<void> {
+    if (!this.#isDraining) await this.#readNodeDrain(options);
     if (this.#state !== 'up') await this.#marker?.retract(options);
   }
 
@@ -228,7 +250,7 @@ export class Registration extends ManagedKeys {
    */
   protected override prepareEnd(): boolean {
     if (this.#state === 'draining' || !this.#layouts.some(([layout]) => layout === 'json')) return false;
-    this.#state = 'draining';
+    this.#isDraining = true;
     return true;
   }
 

@@ -71,14 +71,19 @@ export function formatOverrideCommands({ key, value, modRevision }: OverrideStep
     : formatSaveCommands(key, value, modRevision, reason);
 }
 
-/** Applies an override's step and that of its drain record, if any, in one transaction. */
-export async function applyOverrideSteps(steps: readonly OverrideStep[], reason = ''): Promise<void> {
+/** Applies an override's step and that of its drain record, if any, in one transaction. Fails if the key of
+ * `relied` has changed, which is the override of an instance that must keep serving. */
+export async function applyOverrideSteps(
+  steps: readonly OverrideStep[],
+  reason = '',
+  relied?: OverrideStep,
+): Promise<void> {
   // A missing key needs no deletion.
   const writes = steps.filter(({ value, modRevision }) => value !== undefined || modRevision > 0);
   if (writes.length === 0) return;
   const override = parseOverride(steps[0]!.value ?? '{}');
   if (override instanceof InvalidRecord) throw new ResponseError(400, { error: override.reason });
-  const compare = writes.map(({ key, modRevision }) => ({
+  const compare = [...writes, ...(relied ? [relied] : [])].map(({ key, modRevision }) => ({
     key: btoa(key),
     target: 'MOD',
     result: 'EQUAL',

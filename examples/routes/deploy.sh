@@ -32,12 +32,17 @@ remove() {
 }
 
 roll_back() {
-  echo "Deploy failed; removing the new containers." >&2
+  echo "Deploy failed; rolling back." >&2
   new=$(list_new)
   [[ -n $new ]] || return 0
   # Some of them may already receive requests.
   instances=$(list_instances "$new") || true
-  [[ -z $instances ]] || rosterctl service drain "$name" $instances --wait -m "failed deploy" || true
+  # After a first deploy, there is nothing else to serve. Otherwise, they stay if the old containers no longer do.
+  force=$([[ -n $old ]] || echo --force)
+  if [[ -n $instances ]] && ! output=$(rosterctl service drain "$name" $instances --wait $force -m "failed deploy" 2>&1); then
+    echo "$output" >&2
+    [[ $output != *"no serving instance left"* ]] || { echo "Kept the new containers, because no others are serving." >&2; return 0; }
+  fi
   # Removes them even if the cluster is unreachable.
   remove "$new" "$instances" || true
 }

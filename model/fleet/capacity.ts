@@ -5,14 +5,35 @@ type Instances = readonly InstanceStatus[];
 type Targets = readonly Pick<InstanceStatus, 'id'>[];
 
 /** An override counts even before the agent has applied it. */
-const isServing = ({ state, weight, override }: InstanceStatus): boolean =>
-  state === 'up' && override.state === undefined && weight !== 0 && override.weight !== 0;
+const receivesTraffic = ({ state, isInUse, weight, override, drainedNodes }: InstanceStatus): boolean =>
+  (isInUse || state === 'held') &&
+  override.state === undefined &&
+  drainedNodes === undefined &&
+  weight !== 0 &&
+  override.weight !== 0;
 
-/** The healthy instances of one service that still receive traffic without `targets`. */
-export function listRemainingHealthy(instances: Instances, targets: Targets): InstanceStatus[] {
+const isServing = (instance: InstanceStatus): boolean => instance.state === 'up' && receivesTraffic(instance);
+
+function omitTargets(instances: Instances, targets: Targets): InstanceStatus[] {
   const ids = new Set(targets.map(({ id }) => id));
-  return instances.filter((instance) => isServing(instance) && !ids.has(instance.id));
+  return instances.filter(({ id }) => !ids.has(id));
 }
 
-export const removesLastHealthy = (instances: Instances, targets: Targets): boolean =>
-  instances.some(isServing) && listRemainingHealthy(instances, targets).length === 0;
+/** The healthy instances of one service that still receive traffic without `targets`. */
+export const listRemainingHealthy = (instances: Instances, targets: Targets): InstanceStatus[] =>
+  omitTargets(instances.filter(isServing), targets);
+
+/**
+ * The instances that a service depends on: the healthy ones or, if it has none, those that receive traffic regardless,
+ * such as held ones. A held instance may be dead, so it is no substitute for a healthy one.
+ */
+function listRelied(instances: Instances): InstanceStatus[] {
+  return instances.filter(instances.some(isServing) ? isServing : receivesTraffic);
+}
+
+/** An instance that keeps the service available without `targets`. */
+export const findSurvivor = (instances: Instances, targets: Targets): InstanceStatus | undefined =>
+  omitTargets(listRelied(instances), targets)[0];
+
+export const removesLastServing = (instances: Instances, targets: Targets): boolean =>
+  instances.some(receivesTraffic) && findSurvivor(instances, targets) === undefined;

@@ -1,7 +1,7 @@
 /** The services and nodes described by a set of keys. Shown by both the CLI and the console. */
 import { append, compareNames } from '../grouping.ts';
 import { parseExecNode } from '../services/hold-marker.ts';
-import type { InstanceHold, InstanceStatus } from './instance-status.ts';
+import { applyNodeDrains, type InstanceHold, type InstanceStatus } from './instance-status.ts';
 import { listReferencedServices } from './named-services.ts';
 import { EVERY_SERVICE } from './node-record.ts';
 import { buildNodeStatus, buildProcessStatuses, isRegistered, type NodeStatus } from './node-status.ts';
@@ -18,7 +18,9 @@ export interface Fleet {
 export function buildFleet(records: Iterable<FleetRecord>, build = buildInstances): Fleet {
   const serviceParts = new Map<string, InstancePart[]>();
   const nodeParts = new Map<string, NodePart[]>();
+  const drained = new Set<string>();
   for (const record of records) {
+    if (record.kind === 'drain') drained.add(record.node);
     if (isInstancePart(record)) append(serviceParts, record.name, record);
     else append(nodeParts, record.node, record);
   }
@@ -27,7 +29,8 @@ export function buildFleet(records: Iterable<FleetRecord>, build = buildInstance
   for (const name of new Set([...serviceParts.keys(), ...holds.keys()])) {
     const parts = dropSupersededMarkers(serviceParts.get(name) ?? [], nodeParts, holds.get(name));
     const built = build(name, parts, holds.get(name));
-    if (built.length > 0) instances.set(name, built);
+    const marked = drained.size === 0 ? built : built.map((instance) => applyNodeDrains(instance, drained));
+    if (built.length > 0) instances.set(name, marked.every((each, at) => each === built[at]) ? built : marked);
   }
   const nodes = buildNodes(nodeParts, instances.values());
   const lost = new Map<string, LostInstances[]>();

@@ -12,6 +12,7 @@ import {
   type ServiceState,
 } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
+import { listNodeNames } from '../services/node-drain.ts';
 import type { Override } from '../services/override.ts';
 import type { InstancePart } from './records.ts';
 
@@ -65,6 +66,8 @@ export interface InstanceStatus extends InstanceName {
   readonly override: Override;
   /** An override drains the instance, but no agent has applied it, so the instance still receives traffic. */
   readonly isOverridePending: boolean;
+  /** The names under which its node is drained. Undefined if there are none. */
+  readonly drainedNodes?: readonly string[] | undefined;
   readonly checks: readonly FailedCheck[];
   /** The nodes whose readers hold the instance. */
   readonly heldBy: readonly string[];
@@ -118,6 +121,16 @@ export function buildInstanceStatus(
   };
   status.detail = describeState(status);
   return status;
+}
+
+/** Returns `status` itself unless one of the `drained` nodes covers the instance. */
+export function applyNodeDrains(status: InstanceStatus, drained: ReadonlySet<string>): InstanceStatus {
+  const { node, cluster, override, isInUse, state } = status;
+  const drainedNodes = listNodeNames(node, cluster).filter((name) => drained.has(name));
+  if (drainedNodes.length === 0) return status;
+  if (override.state !== undefined || !(isInUse || state === 'draining')) return { ...status, drainedNodes };
+  const detail = isInUse ? 'draining requested, but still in use' : 'its node is drained';
+  return { ...status, drainedNodes, isOverridePending: isInUse, detail };
 }
 
 interface InstanceFacts {

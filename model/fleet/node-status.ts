@@ -26,7 +26,9 @@ export interface NodeStatus {
   readonly versions: readonly string[];
   /** The number of its instances in any state, including those that its agents write under other prefixes. */
   readonly instances: number;
-  /** The number of its instances that are drained by an override. */
+  /** Whether `node drain` is in effect, which also covers instances that start later. */
+  readonly isDrained: boolean;
+  /** The number of its instances that are drained by an override or with the node. */
   readonly draining: number;
   /** The number of instances that its unreachable processes had. */
   readonly hadInstances: number;
@@ -73,7 +75,10 @@ export function buildNodeStatus(
       registered.length,
       alive.reduce((sum, process) => sum + process.instances, 0),
     ),
-    draining: instances.filter(({ override }) => override.state === 'draining').length,
+    isDrained: parts.some(({ kind }) => kind === 'drain'),
+    draining: instances.filter(
+      ({ override, drainedNodes }) => override.state === 'draining' || (drainedNodes && !override.state),
+    ).length,
     hadInstances: vanished.reduce((sum, { instances: had }) => sum + had, 0),
     lost: countMissingInstances(processes, instances),
     stale: alive.flatMap(({ stale }) => stale),

@@ -9,6 +9,7 @@ import {
 import { FAILURES_PREFIX, type FailureRecord, parseFailureRecord } from '../services/failure.ts';
 import { MARKERS_PREFIX, parseMarker } from '../services/hold-marker.ts';
 import { DEFAULT_PREFIXES, type InstanceRecord, parseInstanceRecord } from '../services/layout.ts';
+import { isNodeDrainRecord, parseNodeDrainKey } from '../services/node-drain.ts';
 import { OVERRIDES_PREFIX, type Override, parseOverride } from '../services/override.ts';
 import { NODES_PREFIX, type NodeRecord, parseNodeKey, parseNodeRecord } from './node-record.ts';
 
@@ -36,6 +37,7 @@ export type InstancePart = StoredKey & { readonly name: string; readonly id: str
 export type NodePart = StoredKey & { readonly node: string } & (
     | { readonly kind: 'process'; readonly process: string; readonly record: NodeRecord | InvalidRecord }
     | { readonly kind: 'liveness'; readonly process: string }
+    | { readonly kind: 'drain' }
     | { readonly kind: 'file'; readonly record: PublishedTemplate | undefined }
   );
 
@@ -50,6 +52,8 @@ export function parseFleetKey(stored: FleetKey, roots: readonly string[] = DEFAU
   if (key.startsWith(PUBLISHED_PREFIX)) {
     return { kind: 'file', key, lease, node: parsePublisherNode(key), record: parsePublishedTemplate(value) };
   }
+  const drained = parseNodeDrainKey(key);
+  if (drained !== undefined) return isNodeDrainRecord(value) ? { kind: 'drain', key, lease, node: drained } : undefined;
   const root = findRoot(key, RECORD_ROOTS) ?? findRoot(key, roots);
   const slash = key.lastIndexOf('/');
   if (root === undefined || slash <= root.length || slash === key.length - 1) return undefined;

@@ -1,7 +1,7 @@
 /**
  * Overrides are keys under `/_roster/overrides/` that let an operator drain a service, put it in maintenance or change
- * its weight, wherever its agent runs. Each agent watches only the overrides for its own instances, so a drain wakes a
- * single agent.
+ * its weight, wherever its agent runs. Each agent watches only the overrides for its own instances and their node, so a
+ * drain wakes a single agent.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -19,6 +19,7 @@ import type { Logger } from '../../lib/log/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 import { stripPort } from '../../model/services/former-id.ts';
+import { formatNodeDrainKey, NODE_DRAINS_PREFIX } from '../../model/services/node-drain.ts';
 import { OVERRIDES_PREFIX, type Override, parseOverride } from '../../model/services/override.ts';
 import type { AgentService } from '../service/service.ts';
 import type { RemoteInput } from '../write/reconcile.ts';
@@ -46,7 +47,22 @@ export interface DrainedInstance {
 /** A nonexistent key, watched so that an agent with no instances still detects outages. */
 const IDLE_SCOPE: Scope = new Map([['', false]]);
 
+const NODE_DRAINS_PATH = NODE_DRAINS_PREFIX.slice(OVERRIDES_PREFIX.length);
+
 function findScope(services: ReadonlyMap<string, AgentService>): Scope {
+  return new Map([...findInstanceScope(services), ...findNodeScope(services)]);
+}
+
+/** A host's agent reads one key. An agent for a cluster reads the drains of all nodes. */
+function findNodeScope(services: ReadonlyMap<string, AgentService>): Scope {
+  const [first] = services.values();
+  if (first?.node === undefined) return new Map();
+  for (const { node, attrs } of services.values())
+    if (node !== first.node || attrs.cluster !== undefined) return new Map([[NODE_DRAINS_PATH, true]]);
+  return new Map([[formatNodeDrainKey(first.node).slice(OVERRIDES_PREFIX.length), false]]);
+}
+
+function findInstanceScope(services: ReadonlyMap<string, AgentService>): Scope {
   const paths = new Map<string, boolean>();
   for (const [path, { name, consul }] of services) {
     if (paths.size > OVERRIDE_RANGES_MAX) break;
@@ -62,7 +78,16 @@ function findScope(services: ReadonlyMap<string, AgentService>): Scope {
   return new Map([...names].map((name) => [`${name}/`, true]));
 }
 
-async function readScope(client: KeyCalls, scope: Scope, options: CallOptions): Promise<RangeResults> {
+/** A user with permissions for single services cannot read node drains, but must still apply its own overrides. */
+function readScope(client: KeyCalls, scope: Scope, options: CallOptions): Promise<RangeResults> {
+  return readRanges(client, scope, options).catch((error: unknown) => {
+    const own = new Map([...scope].filter(([path]) => path.includes('/')));
+    if (!isDenial(error) || own.size === 0 || own.size === scope.size) throw error;
+    return readRanges(client, own, options);
+  });
+}
+
+async function readRanges(client: KeyCalls, scope: Scope, options: CallOptions): Promise<RangeResults> {
   const ranges = [...scope].map(([path, isPrefix]) =>
     isPrefix ? prefixRange(OVERRIDES_PREFIX + path) : { key: keyBytes(OVERRIDES_PREFIX + path), range_end: '' },
   );

@@ -348,7 +348,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await page.getByRole('row', { name: /app-1 .*web.toml: the file is empty/ }).waitFor();
   });
 
-  it('warns before draining the last healthy instance', async () => {
+  it('drains the last serving instance only after the service name is typed', async () => {
     await put({ ...buildInstanceKeys('shop', 'app-1'), ...buildInstanceKeys('shop', 'app-2', { ip: '10.0.0.2' }) });
     await page.goto(url('services/shop'));
     const dialog = page.getByRole('dialog');
@@ -358,6 +358,17 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     expect(await warning.count()).toBe(0);
     await client.put('/_roster/overrides/shop/app-2:shop:80', '{"state":"draining"}');
     await warning.waitFor();
+    const confirm = dialog.getByRole('button', { name: 'Drain', exact: true });
+    expect(await confirm.isDisabled()).toBe(true);
+    await dialog.getByLabel('Type shop to confirm').fill('shop');
+    await confirm.click();
+    await page.getByRole('row', { name: 'app-1' }).getByRole('button', { name: 'Resume' }).waitFor();
     expect(tab.errors).toEqual([]);
+  });
+
+  it('shows that a node is drained', async () => {
+    await client.put('/_roster/overrides/node:app-1', '{"state":"draining"}');
+    await page.goto(url('nodes'));
+    await page.getByRole('row', { name: /app-1 .*Drained until you run rosterctl node resume app-1/ }).waitFor();
   });
 });

@@ -364,6 +364,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     const row = page.getByRole('row', { name: 'host-9' });
     await row.getByRole('button', { name: 'Drain…' }).click();
     await page.getByText('The drain also ends when a new container replaces this one.').waitFor();
+    await page.getByLabel(/^Type .* to confirm$/).fill('web');
     await dialogButton('Drain').click();
     await row.getByText('Drained').waitFor();
     await button('Edit weight on host-9, currently 1').click();

@@ -23,9 +23,10 @@ it('the examples on the rosterctl page read, restore, export, import and watch k
           before: `mkdir services.d
 printf '[[service]]\\nname = "web"\\nport = 8080\\n' > services.d/web.toml
 roster registrator --log-level warn --no-docker --files services.d --hostname app-2 --ip 10.0.0.2 &
-rosterctl service wait web > /dev/null`,
+roster registrator --log-level warn --no-docker --files services.d --hostname app-1 --ip 10.0.0.1 &
+rosterctl service wait web --healthy 2 > /dev/null`,
           expectedOutput:
-            /^SERVICE .*\nweb +1\/1 +healthy\nDraining app-2:web:8080.\nID .*\napp-2:web:8080 .* draining .*kernel upgrade\n$/,
+            /^SERVICE .*\nweb +2\/2 +healthy\nDraining app-2:web:8080.\nID .*\napp-1:web:8080 .* healthy.*\napp-2:web:8080 .* draining .*kernel upgrade\n$/,
         },
         'rosterctl put /app/port 9090': {
           expectedOutput:

@@ -12,9 +12,10 @@ import { readLease } from '../../store/leases.ts';
 import { formatList, pluralize, t } from '../../text/text.ts';
 
 export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
-  const { name, state, stale, holds, hadInstances } = node;
+  const { name, state, isDrained, stale, holds, hadInstances } = node;
   const since = findUnreachableSince(node);
   const details = [
+    ...(isDrained ? [t('Drained until you run rosterctl node resume {name}.', { name: shell`${[name]}` })] : []),
     ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: formatPastTime(since) })]),
     ...(hadInstances === 0 ? [] : [pluralize(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
     ...(state === 'unreachable'

@@ -5,6 +5,7 @@
 import type { JSX } from 'preact';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { PAUSE_NAME, RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
+import { parseNodeDrainKey } from '../../../model/services/node-drain.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { KeyName } from '../../components/name.tsx';
 import { findCause } from '../../fleet/causes.ts';
@@ -17,7 +18,7 @@ import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import { describePropagation } from '../../fleet/propagation.ts';
 import { buildHref } from '../../routing/route.ts';
-import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
+import { type Bytes, escapeInvisible, fromText, toDisplayText } from '../../store/bytes.ts';
 import { mayRead, mayWriteKey } from '../../store/permissions.ts';
 import { formatClockTime, formatTimeSpan } from '../../text/quantities.ts';
 import { language, pluralize, t } from '../../text/text.ts';
@@ -142,6 +143,8 @@ function Subject({ change: { key, type, revision } }: { change: RecordedChange }
       </a>
     );
   }
+  const node = parseNodeDrainKey(key);
+  if (node !== undefined) return <a href={buildHref('nodes')}>{escapeInvisible(node)}</a>;
   const [service = '', ...id] = key.startsWith(OVERRIDES_ROOT) ? key.slice(OVERRIDES_ROOT.length).split('/') : [];
   const to: string =
     service === ''

@@ -1,7 +1,8 @@
 /** Dialog for draining, resuming, or reweighting instances. Prompts for a reason, which is recorded in the history. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
+import { shell } from '../../../core/util/shell-words.ts';
+import { findSurvivor, removesLastServing } from '../../../model/fleet/capacity.ts';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import { Confirm } from '../../components/confirm.tsx';
 import type { FleetInstance } from '../../fleet/services.ts';
@@ -44,6 +45,10 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
     return { state: kind === 'use' ? undefined : decision };
   };
   const stopsTraffic = kind === 'stop' || buildOverride().weight === 0;
+  const isLast = stopsTraffic && removesLastServing(all, instances);
+  // Maintenance is a deliberate outage. For anything else, typing the name stands in for `--force`.
+  const isGuarded = stopsTraffic && buildOverride().state !== 'maintenance';
+  const drainedNode = instances.find(({ drainedNodes }) => drainedNodes)?.drainedNodes?.[0];
   // Like `service drain --all`, a drain of several instances outlasts their containers.
   const container = instances.length === 1 ? instances[0]!.instance?.container : undefined;
   const planSteps = () =>
@@ -53,12 +58,15 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
     ]);
   const endsWithContainer = buildOverride().state === 'draining' && planSteps()[0]!.length > 1;
   const run = async () => {
-    for (const steps of planSteps()) await applyOverrideSteps(steps, reason.trim());
+    const survivor = isGuarded ? findSurvivor(all, instances) : undefined;
+    const relied = survivor && planOverride(`${name}/${survivor.id}`, {});
+    for (const steps of planSteps()) await applyOverrideSteps(steps, reason.trim(), relied);
   };
   return (
     <Confirm
       {...getDialogLabels(request, name, decision)}
-      harmless={kind !== 'stop'}
+      harmless={kind !== 'stop' && !isLast}
+      {...(isLast && isGuarded && { typed: name })}
       commands={() => {
         const commands = planSteps()
           .flat()
@@ -74,7 +82,13 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
         <p class="soft named">{t('The drain also ends when a new container replaces this one.')}</p>
       ) : null}
       {kind === 'use' ? (
-        <p class="soft named">{t('A resumed instance receives traffic as soon as it is healthy.')}</p>
+        <p class="soft named">
+          {drainedNode === undefined
+            ? t('A resumed instance receives traffic as soon as it is healthy.')
+            : t('The node stays drained until you run rosterctl node resume {name}.', {
+                name: shell`${[drainedNode]}`,
+              })}
+        </p>
       ) : null}
       {kind === 'weight' ? (
         <label class="typed">
@@ -90,7 +104,7 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
           />
         </label>
       ) : null}
-      {stopsTraffic && removesLastHealthy(all, instances) ? (
+      {isLast ? (
         <p class="warn named" role="alert">
           {t('No healthy instance of {name} will remain in use.', { name })}
         </p>

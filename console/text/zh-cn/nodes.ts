@@ -20,6 +20,7 @@ export const nodes: Readonly<Record<string, string>> = {
     '还没有节点。Agent 以及使用 --publish 运行的渲染器会显示在这里。',
   'Since {time} or earlier.': '始于 {time} 或更早。',
   'It had {n} instances.': '此前有 {n} 个实例。',
+  'Drained until you run rosterctl node resume {name}.': '已排空，运行 rosterctl node resume {name} 可恢复。',
   'No readable node record.': '没有可读取的节点记录。',
   'Holding expired instances of {services}.': '正在保留 {services} 的过期实例。',
   'The {reader} reader has never been current: {cause}.': '{reader} 读取器从未同步：{cause}。',

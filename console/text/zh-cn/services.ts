@@ -64,6 +64,8 @@ export const services: Readonly<Record<string, string>> = {
   'Failed to update the instance.': '更新实例失败。',
   'Stop traffic to {name} on {place}?': '停止向 {place} 上的 {name} 转发流量？',
   'Stop traffic to all {n} instances of {name}?': '停止向 {name} 的全部 {n} 个实例转发流量？',
+  'The node stays drained until you run rosterctl node resume {name}.':
+    '运行 rosterctl node resume {name} 之前，该节点保持排空。',
   'The drain also ends when a new container replaces this one.': '新容器替换此容器后，排空也会结束。',
   'Instances receive no new traffic until you resume them.': '恢复之前，实例不会接收新流量。',
   'Drain: let in-flight requests finish': '排空：等待进行中的请求完成',

@@ -1,5 +1,8 @@
 /** Drains, resumes or reweights instances, and waits until the change has taken effect. */
 
+import { del, put } from '../../../client/kv/txn.ts';
+import { shell } from '../../../core/util/shell-words.ts';
+import type { RequestOp } from '../../../core/wire/messages.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { isOutOfService, isUsable } from '../../../model/services/catalog.ts';
 import { addServiceDrain } from '../../../model/services/drain-record.ts';
@@ -10,12 +13,13 @@ import {
   type InstanceName,
   parseWeightAttribute,
 } from '../../../model/services/instance.ts';
+import { formatNodeDrainKey, NODE_DRAIN_RECORD } from '../../../model/services/node-drain.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
-import { formatNameList } from './format.ts';
 import { waitForOpenRequests } from './open-requests.ts';
+import { formatNameList, quote } from './format.ts';
 import type { FleetReadScope, FleetView } from './read-fleet.ts';
-import { checkMinRemaining, type MinRemainingFlags } from './remaining.ts';
+import { checkRemaining, type RemainingFlags } from './remaining.ts';
 import {
   describeAppliedFiles,
   evaluateFiles,
@@ -30,7 +34,7 @@ import { type Edit, type OverrideResult, type TargetInstance, writeOverrides } f
 /** Above this many services, a single watch on all services is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
 
-export interface ChangeFlags extends MinRemainingFlags {
+export interface ChangeFlags extends RemainingFlags {
   /** Also wait for the renderers. */
   readonly wait?: boolean;
   readonly timeout?: number;
@@ -38,6 +42,10 @@ export interface ChangeFlags extends MinRemainingFlags {
 
 export interface OverrideChange {
   readonly edit: Edit;
+  /** Changes the node's own drain in the same transaction. */
+  readonly nodeWrite?: RequestOp;
+  /** Throws if the command could not do what its name says. Called only if nothing was changed. */
+  readonly rejectUnchanged?: (written: readonly OverrideResult[]) => void;
   readonly stopsTraffic?: boolean;
   /** Whether an instance record shows that the agent has applied the override. */
   readonly isApplied: (instance: Instance, layout: string) => boolean;
@@ -51,6 +59,16 @@ export interface OverrideChange {
 }
 
 export const AGENT_MAINTENANCE_HINT = 'end it on that node, for example with "consul maint -disable [-service ID]"';
+
+
+const staysOutOfService = ({ after, drainedNode }: OverrideResult): boolean =>
+  after.state !== undefined || drainedNode !== undefined;
+
+export function createDrainedNodeError(node: string): CommandError {
+  const error = new CommandError(`cannot resume: node ${quote(node)} is drained`);
+  error.hint = `run: ${shell`rosterctl node resume ${[node]}`}`;
+  return error;
+}
 
 export const DRAIN_CHANGE: OverrideChange = {
   edit: { update: (before) => addServiceDrain(before, undefined) },
@@ -76,31 +94,41 @@ export const MAINTENANCE_CHANGE: OverrideChange = {
   describe: (ids) => `Started maintenance of ${ids}.`,
 };
 
-/** Undoes the first of these that applies: `service drain`, `service maintenance`, `node drain`. */
+/** Undoes the first of these that applies: `service drain`, `service maintenance`, a drain of a node that is no
+ * longer drained itself. */
 export const RESUME_CHANGE: OverrideChange = {
   edit: {
     isResume: true,
-    update: (before) => {
+    update: (before, { drainedNodes }) => {
       if (before.isServiceDrain) return { ...before, isServiceDrain: false, container: undefined };
-      return before.isMaintenance ? { node: before.node } : {};
+      return before.isMaintenance || drainedNodes !== undefined ? { node: before.node } : {};
     },
   },
   isApplied: (instance) => !isOutOfService(instance),
-  affects: ({ before, after }) => before.state !== undefined && after.state === undefined,
-  remainsOutOfService: ({ after }) => after.state !== undefined,
+  affects: (written) => written.before.state !== undefined && !staysOutOfService(written),
+  remainsOutOfService: staysOutOfService,
+  rejectUnchanged(written) {
+    const node = written.find(({ drainedNode }) => drainedNode !== undefined)?.drainedNode;
+    if (node !== undefined) throw createDrainedNodeError(node);
+  },
   describe: (ids) => `Resumed ${ids}.`,
   timeoutHint: `; if the maintenance was started through the agent's API, ${AGENT_MAINTENANCE_HINT}`,
 };
 
+/** The instances get overrides too, because readers need those to end holds, and agents of 0.5.0 to drain. */
 export const createNodeDrainChange = (node: string): OverrideChange => ({
   ...DRAIN_CHANGE,
   edit: { update: (before) => ({ ...before, node }) },
+  nodeWrite: put(formatNodeDrainKey(node), Buffer.from(NODE_DRAIN_RECORD)),
 });
 
-export const RESUME_NODE_CHANGE: OverrideChange = {
+export const createNodeResumeChange = (node: string): OverrideChange => ({
   ...RESUME_CHANGE,
   edit: { isResume: true, update: (before) => ({ ...before, node: undefined }) },
-};
+  nodeWrite: del(formatNodeDrainKey(node)),
+  // An instance that started during the drain has no override.
+  affects: (written) => !staysOutOfService(written),
+});
 
 /** Passing undefined restores the weight from the service definition, which only the agent knows. */
 export const createWeightChange = (weight: number | undefined): OverrideChange => ({
@@ -119,9 +147,9 @@ export async function applyChange(
   change: OverrideChange,
   flags: ChangeFlags,
 ): Promise<void> {
-  const guard =
-    change.stopsTraffic && flags.minRemaining ? () => checkMinRemaining(context, targets, flags) : undefined;
-  const written = await writeOverrides(context, targets, change.edit, guard);
+  const guard = change.stopsTraffic ? () => checkRemaining(context, targets, flags) : undefined;
+  const written = await writeOverrides(context, targets, change.edit, { guard, nodeWrite: change.nodeWrite });
+  if (!written.some(({ isChanged }) => isChanged)) change.rejectUnchanged?.(written);
   const affected = written.filter(change.affects);
   // Instances that were already in maintenance may still appear in a rendered file.
   const { files, duplicates } = await waitUntilApplied(context, flags.wait ? written : affected, change, flags).catch(

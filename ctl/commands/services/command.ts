@@ -22,6 +22,8 @@ import { explainService } from './explain.ts';
 import {
   addSubcommand,
   addWaitFlags,
+  forceOption,
+  LAST_INSTANCE_HELP,
   minRemainingOption,
   parseCount,
   RENDERED_HELP,
@@ -30,7 +32,7 @@ import {
 import { forgetService } from './forget.ts';
 import { formatNameList, isJson, quote } from './format.ts';
 import type { PrefixFlags } from './read-fleet.ts';
-import { warnIfLastHealthy } from './remaining.ts';
+import { warnIfLastServing } from './remaining.ts';
 import { type SelectFlags, selectForResume, selectInstances } from './select.ts';
 import { getService, listServices, type ShowFlags } from './show.ts';
 import { type ServiceWaitFlags, waitForService } from './wait.ts';
@@ -105,10 +107,12 @@ function addChangeCommands(service: Command, context: Context): void {
     const { edit } = change;
     const weight = 'weight' in edit ? edit.weight : undefined;
     if (weight !== undefined) warnIfUnweighted(context, targets);
-    if (weight !== undefined && !flags.minRemaining && leavesOnlyZeroWeights(service, targets, weight))
+    if (weight !== undefined && flags.force && !flags.minRemaining && leavesOnlyZeroWeights(service, targets, weight))
       context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
-    else if (change.stopsTraffic) warnIfLastHealthy(context, [service], targets, flags);
-    await applyChange(context, targets, change, flags);
+    // Maintenance is a deliberate outage, so it needs no --force.
+    const isMaintenance = change === MAINTENANCE_CHANGE;
+    if (isMaintenance && !flags.minRemaining) warnIfLastServing(context, service, targets);
+    await applyChange(context, targets, change, isMaintenance ? { ...flags, force: true } : flags);
   };
   const drain = (name: string, ids: string[], flags: Flags & { readonly keep?: boolean }) =>
     run(ids.length > 0 && !flags.keep ? CONTAINER_DRAIN_CHANGE : DRAIN_CHANGE)(name, ids, flags);
@@ -124,10 +128,11 @@ function addChangeCommands(service: Command, context: Context): void {
     add(
       'drain <name> [id...]',
       'Stops new traffic to instances until they are resumed',
-      `\n${CONTAINER_DRAIN_HELP}\n${RENDERED_HELP}${formatExample('drain web --node app-2 -m "kernel upgrade" --wait')}`,
+      `\n${LAST_INSTANCE_HELP}\n${CONTAINER_DRAIN_HELP}\n${RENDERED_HELP}${formatExample('drain web --node app-2 -m "kernel upgrade" --wait')}`,
     ),
   )
     .addOption(minRemainingOption())
+    .addOption(forceOption())
     .option('--keep', 'also drain any new container that takes the same instance ID')
     .action(drain);
   addWaitFlags(
@@ -138,15 +143,16 @@ function addChangeCommands(service: Command, context: Context): void {
   add(
     'resume <name> [id...]',
     'Ends a drain or maintenance, and keeps the weight',
-    '\nUndoes only a "service drain" if the instance is also in maintenance or its node\nis drained; run it again to end those.',
+    '\nUndoes only a "service drain" if the instance is also in maintenance; run it\nagain to end that. Only "node resume" ends the drain of its node.',
   ).action(resume);
   add(
     'weight <name> <weight...>',
     'Sets the weight of instances, and keeps their state',
-    `\nThe weight "default" restores that of the service definition.${formatExample('weight web app-1:web:8080 5')}`,
+    `\nThe weight "default" restores that of the service definition.\n${LAST_INSTANCE_HELP}${formatExample('weight web app-1:web:8080 5')}`,
   )
     .usage('[options] <name> [id...] <weight>')
     .addOption(minRemainingOption())
+    .addOption(forceOption())
     .action((name: string, words: string[], flags: Flags) =>
       run(createWeightChange(parseWeight(words.at(-1)!)))(name, words.slice(0, -1), flags),
     );

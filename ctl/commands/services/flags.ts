@@ -31,11 +31,16 @@ export const minRemainingOption = (): Option =>
     'fail and change nothing if a service would keep fewer healthy instances in use',
   ).argParser(parseCount);
 
+export const forceOption = (): Option =>
+  new Option('--force', "proceed even if this removes a service's last serving or held instance");
+
 export function parseCount(text: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   throw new InvalidArgumentError('Expected a non-negative integer.');
 }
 
 export const UNCONFIRMED_HELP = 'Exits with code 1 if nothing matches, or no agent applies the change in time.';
+export const LAST_INSTANCE_HELP =
+  'Without --force, fails and changes nothing if a service would lose its last\nserving or held instance.';
 export const RENDERED_HELP =
   'Waiting for renderers fails if none reports the service (--publish), or if one\nthat uses it is stale or unreachable.';

@@ -93,6 +93,10 @@ async function removeOverrides(
   }
   let removed = 0;
   for (const part of records) {
+    if (part.kind === 'drain' && part.node === name) {
+      const request = { compare: [unchanged(part.pair, part.pair.mod_revision)], success: [del(part.pair)] };
+      if ((await context.client.txn(request, context.call)).succeeded) removed++;
+    }
     if (part.kind !== 'override') continue;
     const fullName = `${part.name}/${part.id}`;
     const instance = instances.get(fullName);

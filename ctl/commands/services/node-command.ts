@@ -2,7 +2,15 @@
 import type { Command } from 'commander';
 import type { Context } from '../../context/context.ts';
 import type { ChangeFlags } from './change.ts';
-import { addSubcommand, addWaitFlags, minRemainingOption, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
+import {
+  addSubcommand,
+  addWaitFlags,
+  forceOption,
+  LAST_INSTANCE_HELP,
+  minRemainingOption,
+  RENDERED_HELP,
+  UNCONFIRMED_HELP,
+} from './flags.ts';
 import { forgetNode } from './forget-node.ts';
 import { drainInstances, listNodes, resumeInstances } from './nodes.ts';
 import type { PrefixFlags } from './read-fleet.ts';
@@ -20,11 +28,12 @@ export function addNodeCommand(program: Command, context: Context): void {
     addSubcommand(
       node,
       'drain <name>',
-      'Drains the instances that a node has now',
-      `Instances in maintenance stay in maintenance.\n${UNCONFIRMED_HELP}\n${RENDERED_HELP}\n\nExample:\n  $ rosterctl node drain app-2 -m "kernel upgrade" --wait`,
+      'Drains a node until it is resumed, including instances that start later',
+      `Instances in maintenance stay in maintenance.\n${LAST_INSTANCE_HELP}\n${UNCONFIRMED_HELP}\n${RENDERED_HELP}\n\nExample:\n  $ rosterctl node drain app-2 -m "kernel upgrade" --wait`,
     ),
   )
     .addOption(minRemainingOption())
+    .addOption(forceOption())
     .action((name: string, flags: ChangeFlags) => drainInstances(context, name, flags));
   addSubcommand(
     node,

@@ -7,13 +7,18 @@ import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
 import { readRecords } from '../../queries/read-records.ts';
-import { applyChange, type ChangeFlags, createNodeDrainChange, RESUME_NODE_CHANGE } from './change.ts';
+import {
+  applyChange,
+  type ChangeFlags,
+  createDrainedNodeError,
+  createNodeDrainChange,
+  createNodeResumeChange,
+} from './change.ts';
 import { createNotFoundError, formatNameList, formatQuantity, isJson, quote } from './format.ts';
 import { type FleetView, type PrefixFlags, readFleet, resolveLayoutRoots } from './read-fleet.ts';
-import { warnIfLastHealthy } from './remaining.ts';
 import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachableSeconds } from './unreachable.ts';
-import type { TargetInstance } from './write-overrides.ts';
+import { type TargetInstance, writeOverrides } from './write-overrides.ts';
 
 export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
   const json = isJson(context);
@@ -39,7 +44,7 @@ export async function listNodes(context: Context, { prefix }: PrefixFlags): Prom
 }
 
 function describeNode(node: NodeStatus, seconds: number | undefined): string {
-  const { state, draining, stale, holds } = node;
+  const { state, isDrained, draining, stale, holds } = node;
   const held = holds.reduce((sum, { instances }) => sum + instances.length, 0);
   return [
     state === 'unreachable'
@@ -47,6 +52,7 @@ function describeNode(node: NodeStatus, seconds: number | undefined): string {
       : state === 'alive'
         ? 'alive'
         : 'unknown (does not report itself)',
+    ...(isDrained ? ['drained'] : []),
     ...(draining === 0 ? [] : [`${formatQuantity(draining, 'instance')} draining`]),
     ...stale.map(({ reader, cause }) => `${reader} stale (${cause})`),
     ...(held === 0
@@ -58,7 +64,7 @@ function describeNode(node: NodeStatus, seconds: number | undefined): string {
 }
 
 function nodeToJson(node: NodeStatus, minUnreachableSeconds: number | undefined): object {
-  const { name, state, runs, versions, instances, draining, hadInstances, stale, holds } = node;
+  const { name, state, runs, versions, instances, isDrained, draining, hadInstances, stale, holds } = node;
   const processes = node.processes.map(({ role, version, state, services, uses }) => ({
     role,
     version,
@@ -72,6 +78,7 @@ function nodeToJson(node: NodeStatus, minUnreachableSeconds: number | undefined)
     runs,
     versions,
     instances,
+    drained: isDrained,
     draining,
     hadInstances,
     minUnreachableSeconds,
@@ -108,9 +115,9 @@ async function readNodeInstances(context: Context, name: string, { prefix }: Pre
   };
 }
 
-function printNoInstances(context: Context, name: string, verb: string): void {
+function printNodeOutcome(context: Context, text: string): void {
   if (isJson(context)) context.print(JSON.stringify({ instances: [], files: [] }));
-  else printText(context, `Node ${name} has no instances to ${verb}.`);
+  else printText(context, text);
 }
 
 export async function drainInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
@@ -119,17 +126,22 @@ export async function drainInstances(context: Context, name: string, flags: Chan
   // Only check that the node exists if it has no instances, because a cleanly stopped node is known only from its
   // overrides.
   if (instances.length === 0) findNode(view, name);
-  warnIfLastHealthy(context, view.services, instances, flags);
-  if (instances.length > 0) await applyChange(context, instances, createNodeDrainChange(name), flags);
   const missed = findUnlistedServices(view, name);
-  if (missed.length > 0) {
+  const rejectMissed = (action: string, hint = ''): void => {
+    if (missed.length === 0) return;
     const error = new CommandError(
-      `cannot drain ${formatNameList(missed)} on node ${quote(name)}: its agent reports instances that are not under ${formatNameList(resolveLayoutRoots(flags))}`,
+      `cannot ${action} ${formatNameList(missed)} on node ${quote(name)}: its agent reports instances that are not under ${formatNameList(resolveLayoutRoots(flags))}`,
     );
-    error.hint = "pass the agent's --prefix; an agent with another layout, such as traefik, also needs --layout json";
+    error.hint = `pass the agent's --prefix; an agent with another layout, such as traefik, also needs --layout json${hint}`;
     throw error;
-  }
-  if (instances.length === 0) printNoInstances(context, name, 'drain');
+  };
+  // The node's drain covers these instances too, and they may be the last of their services.
+  if (!flags.force) rejectMissed('drain', '; nothing was changed, and --force drains the node regardless');
+  const change = createNodeDrainChange(name);
+  if (instances.length > 0) await applyChange(context, instances, change, flags);
+  else await writeOverrides(context, [], change.edit, change);
+  rejectMissed('confirm the drain of');
+  if (instances.length === 0) printNodeOutcome(context, `Drained node ${name}, which has no instances.`);
 }
 
 /** Returns the services for which the node's running agents report more instances than the view contains. */
@@ -154,9 +166,23 @@ export async function resumeInstances(context: Context, name: string, flags: Cha
     const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
     return parseObjectOrEmpty(text).node === name ? [{ name: service, id, node: name }] : [];
   });
-  const overridden = instances.filter(({ override }) => override.state !== undefined);
-  const targets = new Map([...recorded.flat(), ...overridden].map((target) => [`${target.name}/${target.id}`, target]));
-  if (targets.size > 0) return applyChange(context, [...targets.values()], RESUME_NODE_CHANGE, flags);
+  // A Kubernetes node can also be drained as part of its cluster, or under its qualified name.
+  const findOtherDrain = ({ drainedNodes }: TargetInstance) => drainedNodes?.find((each) => each !== name);
+  const drained = instances.filter(
+    ({ override, state, drainedNodes }) => override.state !== undefined || (drainedNodes && state === 'draining'),
+  );
+  const targets = new Map([...recorded.flat(), ...drained].map((target) => [`${target.name}/${target.id}`, target]));
+  const resumed = [...targets.values()].filter((target) => findOtherDrain(target) === undefined);
+  const otherDrain = instances.map(findOtherDrain).find(Boolean);
+  const isDrained = view.nodes.some((node) => node.name === name && node.isDrained);
+  if (otherDrain !== undefined) {
+    if (!isDrained && resumed.length === 0) throw createDrainedNodeError(otherDrain);
+    context.warn(`Warning: the instances on ${quote(otherDrain)} stay drained until you resume it`);
+  }
+  const change = createNodeResumeChange(name);
+  const released = resumed.map(({ name, id, node }) => ({ name, id, node }));
+  if (released.length > 0) return applyChange(context, released, change, flags);
   if (instances.length === 0) findNode(view, name);
-  printNoInstances(context, name, 'resume');
+  if (isDrained) await writeOverrides(context, [], change.edit, change);
+  printNodeOutcome(context, isDrained ? `Resumed node ${name}.` : `Node ${name} is not drained.`);
 }

@@ -13,6 +13,7 @@ import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
+import { NODE_DRAINS_PREFIX } from '../../../model/services/node-drain.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { listReadablePrefixes, warnPartialResult } from '../../queries/own-permissions.ts';
@@ -173,6 +174,8 @@ export async function readSources(context: Context, scope: FleetReadScope): Prom
     if (scope.required.includes(source) && sourcePrefixes.every((prefix) => denied.includes(prefix))) {
       throw new CommandError(`permission denied: the user needs read permission on ${formatNameList(sourcePrefixes)}`);
     }
+    // A user with permissions for single services cannot read these, but still sees the state that agents publish.
+    if (source === 'overrides' && !wasRead({ prefixes }, NODE_DRAINS_PREFIX)) await read(NODE_DRAINS_PREFIX);
   }
   return { records, prefixes, deniedPrefixes: denied, partiallyReadPrefixes: narrowed, revision };
 }

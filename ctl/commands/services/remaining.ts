@@ -1,87 +1,107 @@
-/**
- * Guards against removing a service's last healthy instances: a warning by default, or an error with `--min-remaining`.
- */
+/** Guards against removing a service's last serving instance, or more instances than `--min-remaining` allows. */
 import { prefixRange } from '../../../client/kv/key.ts';
 import { absent, unchanged, unchangedSince } from '../../../client/kv/txn.ts';
 import type { Compare } from '../../../core/wire/messages.ts';
-import { listRemainingHealthy, removesLastHealthy } from '../../../model/fleet/capacity.ts';
+import { findSurvivor, listRemainingHealthy, removesLastServing } from '../../../model/fleet/capacity.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
-import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import type { InstanceName } from '../../../model/services/instance.ts';
+import { NODE_DRAINS_PREFIX } from '../../../model/services/node-drain.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { formatNameList, formatQuantity, quote } from './format.ts';
-import { buildView, type FleetReadScope, type PrefixFlags, readSources, wasRead } from './read-fleet.ts';
+import {
+  buildView,
+  type FleetReadScope,
+  type FleetView,
+  type PrefixFlags,
+  readSources,
+  wasRead,
+} from './read-fleet.ts';
+import { listConditionServices } from './write-overrides.ts';
 
-/** Above this many services, the conditions cover all services so that they fit in one transaction. */
-const SERVICES_MAX = 8;
-
-export interface MinRemainingFlags extends PrefixFlags {
+export interface RemainingFlags extends PrefixFlags {
   readonly minRemaining?: number;
+  /** Allows the removal of a service's last serving instance. */
+  readonly force?: boolean;
 }
 
-export function warnIfLastHealthy(
-  context: Context,
-  services: readonly ServiceStatus[],
-  targets: readonly InstanceName[],
-  { minRemaining = 0 }: MinRemainingFlags,
-): void {
-  if (minRemaining > 0) return;
-  const byService = groupBy(targets, ({ name }) => name);
-  for (const { name, instances } of services) {
-    if (!removesLastHealthy(instances, byService.get(name) ?? [])) continue;
-    context.warn(`Warning: no healthy instance of ${quote(name)} will remain in use; --min-remaining 1 prevents this`);
-  }
+export function warnIfLastServing(context: Context, service: ServiceStatus, targets: readonly InstanceName[]): void {
+  if (!removesLastServing(service.instances, targets)) return;
+  context.warn(
+    `Warning: no healthy instance of ${quote(service.name)} will remain in use; --min-remaining 1 prevents this`,
+  );
 }
 
 /**
- * Rejects if any service in `targets` would be left with too few healthy instances. Otherwise resolves with the
- * transaction conditions that keep the count valid, starting with those that guard against a concurrent command.
+ * Rejects if any service in `targets` would be left with too few instances. Otherwise resolves with the transaction
+ * conditions that keep the count valid, starting with those that guard against a concurrent command.
  */
-export async function checkMinRemaining(
+export async function checkRemaining(
   context: Context,
   targets: readonly InstanceName[],
-  { prefix, minRemaining = 0 }: MinRemainingFlags,
+  { prefix, minRemaining = 0, force }: RemainingFlags,
 ): Promise<Compare[]> {
-  const byService = groupBy(targets, ({ name }) => name);
-  const names = [...byService.keys()];
-  const services = names.length > SERVICES_MAX ? undefined : names;
+  if (targets.length === 0 || (force && minRemaining === 0)) return [];
+  const services = listConditionServices(targets);
   const scope: FleetReadScope = {
     prefix,
     services,
     needsAllServices: true,
-    required: ['instances', 'overrides', 'failures'],
+    required: ['instances', 'overrides'],
+    // Only the node records show which instances are held.
+    optional: ['failures', 'nodes'],
   };
   const result = await readSources(context, scope);
   const view = buildView(result, scope);
-  const counted = [...byService].flatMap(([name, serviceTargets]) => {
-    const unread = [OVERRIDES_PREFIX, FAILURES_PREFIX]
-      .map((root) => `${root}${name}/`)
-      .filter((each) => !wasRead(view, each));
-    if (unread.length > 0)
-      throw new CommandError(`permission denied: the user needs read permission on ${formatNameList(unread)}`);
-    const remaining = listRemainingHealthy(
-      view.services.find((each) => each.name === name)?.instances ?? [],
-      serviceTargets,
-    );
-    if (remaining.length >= minRemaining) return remaining.slice(0, minRemaining);
-    const remainingText = formatQuantity(remaining.length, 'healthy instance');
-    throw new CommandError(
-      `service ${quote(name)} would keep ${remainingText}, but --min-remaining is ${minRemaining}; nothing was changed`,
-    );
+  const instancesByService = new Map(view.services.map(({ name, instances }) => [name, instances]));
+  const changes = [...groupBy(targets, ({ name }) => name)].map(([name, removed]) => ({
+    name,
+    removed,
+    instances: instancesByService.get(name) ?? [],
+  }));
+  const counted = changes.flatMap(({ name, instances, removed }) => {
+    if (minRemaining === 0) return findSurvivor(instances, removed) ?? [];
+    const remaining = listRemainingHealthy(instances, removed);
+    checkMinRemaining(view, name, remaining.length, minRemaining);
+    return remaining.slice(0, minRemaining);
   });
+  const emptied = changes.filter(({ instances, removed }) => removesLastServing(instances, removed));
+  if (emptied.length > 0) throw createLastInstanceError(emptied.map(({ name }) => name));
   const pairs = new Map(
     view.records.flatMap((record) => (record.kind === 'instance' ? [[record.key, record.pair]] : [])),
   );
+  const overridePrefixes = services?.map((name) => `${OVERRIDES_PREFIX}${name}/`) ?? [OVERRIDES_PREFIX];
+  // A condition needs read permission on its keys.
   return [
-    ...[OVERRIDES_PREFIX, DRAINS_PREFIX]
-      .flatMap((root) => services?.map((name) => `${root}${name}/`) ?? root)
+    ...[...overridePrefixes, NODE_DRAINS_PREFIX]
+      .filter((each) => wasRead(view, each))
       .map((each) => unchangedSince(prefixRange(each), result.revision)),
-    ...counted.flatMap(({ name, id, keys }) => [
+    ...counted.flatMap(({ name, id, keys, state }) => [
       ...keys.map((key) => unchanged(pairs.get(key)!, pairs.get(key)!.mod_revision)),
-      absent(`${FAILURES_PREFIX}${name}/${id}`),
+      ...(state === 'up' && wasRead(view, `${FAILURES_PREFIX}${name}/`)
+        ? [absent(`${FAILURES_PREFIX}${name}/${id}`)]
+        : []),
     ]),
   ];
+}
+
+function checkMinRemaining(view: FleetView, name: string, remaining: number, minRemaining: number): void {
+  const unread = [OVERRIDES_PREFIX, FAILURES_PREFIX]
+    .map((root) => `${root}${name}/`)
+    .filter((each) => !wasRead(view, each));
+  if (unread.length > 0)
+    throw new CommandError(`permission denied: the user needs read permission on ${formatNameList(unread)}`);
+  if (remaining >= minRemaining) return;
+  throw new CommandError(
+    `service ${quote(name)} would keep ${formatQuantity(remaining, 'healthy instance')}, but --min-remaining is ${minRemaining}`,
+  );
+}
+
+function createLastInstanceError(names: readonly string[]): CommandError {
+  const subject = `${names.length === 1 ? 'service' : 'services'} ${formatNameList(names.map(quote))}`;
+  const error = new CommandError(`${subject} would have no serving instance left`);
+  error.hint = 'start or resume another instance first, or add --force to accept the outage';
+  return error;
 }

@@ -4,6 +4,7 @@ import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { parseObjectOrEmpty } from '../../../model/json.ts';
 import { DRAINS_PREFIX, ENDED_DRAIN_RECORD } from '../../../model/services/drain-record.ts';
+import { listNodeNames } from '../../../model/services/node-drain.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { readRecords } from '../../queries/read-records.ts';
 import { checkNames, createNotFoundError, formatNameList, quote } from './format.ts';
@@ -109,9 +110,7 @@ async function selectInView(
 
 /** `name` is a node, a Kubernetes cluster, or `<cluster>/<node>`. */
 export function selectOnNode(instances: readonly InstanceStatus[], name: string): InstanceStatus[] {
-  const selected = instances.filter(
-    ({ node, cluster }) => node === name || (cluster !== undefined && [cluster, `${cluster}/${node}`].includes(name)),
-  );
+  const selected = instances.filter(({ node, cluster }) => listNodeNames(node, cluster).includes(name));
   const qualified = new Set(
     selected.flatMap(({ node, cluster }) => (cluster && node === name ? `${cluster}/${node}` : [])),
   );

@@ -1,9 +1,10 @@
 /** The `service wait` command: blocks a deploy script until a service is healthy and, optionally, rendered. */
+import { shell } from '../../../core/util/shell-words.ts';
 import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
-import { checkNames, formatQuantity, isJson } from './format.ts';
+import { checkNames, formatQuantity, isJson, quote } from './format.ts';
 import { matchOnOneNode } from './match.ts';
 import type { FleetReadScope, FleetView, PrefixFlags } from './read-fleet.ts';
 import { describeAppliedFiles, evaluateFiles, filesToJson, listRenderedFiles } from './rendered-files.ts';
@@ -48,7 +49,9 @@ export async function waitForService(
     else if (flags.healthy > 0 && ids.length === 0 && hasOnlyZeroWeights(all))
       pending = `${describe()}, but all weights are 0`;
     pending = ids.map((word) => explainNotReady(view, instances, word)).find(Boolean) ?? pending;
-    unweighted = ids.flatMap((word) => matchOnOneNode(view, instances, word)).filter(({ weight }) => weight === 0);
+    const named = ids.flatMap((word) => matchOnOneNode(view, instances, word));
+    if (pending !== undefined) pending += describeNodeDrain(view, ids.length > 0 ? named : instances, node);
+    unweighted = named.filter(({ weight }) => weight === 0);
     if (flags.rendered) return evaluateFiles(listRenderedFiles(view, name), [name], pending);
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
@@ -56,6 +59,16 @@ export async function waitForService(
     context.warn(`Warning: ${sanitizeForTerminal(id)} has weight 0, so it receives no traffic`);
   if (json) context.print(JSON.stringify({ service: name, healthy, files: filesToJson(files) }));
   else printText(context, [`${describe()}.`, ...describeAppliedFiles('Applied to', files)].join(' '));
+}
+
+/** Returns '' unless the node of an awaited instance, or the `selected` node, is drained. */
+function describeNodeDrain(view: FleetView, awaited: readonly InstanceStatus[], selected: string | undefined): string {
+  const node =
+    awaited.find(({ drainedNodes }) => drainedNodes)?.drainedNodes?.[0] ??
+    view.nodes.find(({ name, isDrained }) => isDrained && name === selected)?.name;
+  return node === undefined
+    ? ''
+    : `; node ${quote(node)} is drained until you run: ${shell`rosterctl node resume ${[node]}`}`;
 }
 
 /** Returns undefined once every instance that `word` refers to is healthy. */

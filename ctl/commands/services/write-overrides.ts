@@ -2,12 +2,13 @@
  * Updates either the state or the weight of overrides while preserving the other field, even with concurrent writers.
  */
 
-import { decodeText } from '../../../client/kv/key.ts';
-import { del, get, getKeyValueAt, nested, put, unchanged } from '../../../client/kv/txn.ts';
-import type { Compare, KeyValue } from '../../../core/wire/messages.ts';
+import { decodeText, prefixRange } from '../../../client/kv/key.ts';
+import { del, get, getKeyValueAt, nested, put, unchanged, unchangedSince } from '../../../client/kv/txn.ts';
+import type { Compare, KeyValue, RequestOp } from '../../../core/wire/messages.ts';
+import { sleep } from '../../../lib/async/wait.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { nestWrites } from '../../../model/nested-writes.ts';
+import { nestWrites, OPERATIONS_MAX, splitIntoChunks } from '../../../model/nested-writes.ts';
 import {
   DRAINS_PREFIX,
   type DrainReasons,
@@ -19,14 +20,17 @@ import type { InstanceName } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX, type Override, parseOverride, serializeOverride } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 
-/** Each instance has two keys, so this stays within etcd's default limit of 128 operations per transaction. */
-const BATCH_INSTANCES_MAX = 64;
-/** Nested transactions can hold 4,096 writes as long as there are at most 64 conditions. */
-const GUARDED_INSTANCES_MAX = 2_048;
-const GUARDED_CONDITIONS_MAX = 64;
-const ATTEMPTS_MAX = 10;
+/** Each instance has two keys, and nested transactions can hold 4,096 writes if there are at most 64 conditions. */
+const BATCH_INSTANCES_MAX = 2_000;
+const CONDITIONS_MAX = 64;
+/** Above this many services, the conditions cover all services so that they fit in one transaction. */
+const SERVICES_MAX = 8;
+/** Concurrent commands for one service conflict, and each conflict means that one of them has succeeded. */
+const ATTEMPTS_MAX = 50;
+const RETRY_STEP_MS = 20;
 
-export type TargetInstance = Pick<InstanceStatus, 'name' | 'id' | 'node'> & Partial<Pick<InstanceStatus, 'instance'>>;
+export type TargetInstance = Pick<InstanceStatus, 'name' | 'id' | 'node'> &
+  Partial<Pick<InstanceStatus, 'instance' | 'drainedNodes'>>;
 
 export type Edit =
   | { readonly weight: number | undefined }
@@ -37,27 +41,42 @@ export interface OverrideResult extends InstanceName {
   readonly after: Override;
   /** The node whose drain covers the instance after the write. */
   readonly drainedNode: string | undefined;
+  readonly isChanged: boolean;
 }
 
-/** Resolves with additional conditions for the write, most important first. Rejects if the write must not proceed. */
-type Guard = () => Promise<readonly Compare[]>;
+export interface WriteOptions {
+  /** Resolves with additional conditions, most important first. Rejects if the write must not proceed. */
+  readonly guard?: (() => Promise<readonly Compare[]>) | undefined;
+  /** Applied in the same transaction as the overrides. */
+  readonly nodeWrite?: RequestOp | undefined;
+}
 
-/** If `guard` is given, all instances are updated in a single transaction. */
+/** Returns undefined if conditions must cover all services. */
+export function listConditionServices(instances: readonly InstanceName[]): string[] | undefined {
+  const names = new Set(instances.map(({ name }) => name));
+  return names.size > SERVICES_MAX ? undefined : [...names];
+}
+
+/** Updates up to {@link BATCH_INSTANCES_MAX} instances in a single transaction. */
 export async function writeOverrides(
   context: Context,
   instances: readonly TargetInstance[],
   edit: Edit,
-  guard?: Guard,
+  { guard, nodeWrite }: WriteOptions = {},
 ): Promise<OverrideResult[]> {
-  if (guard !== undefined && instances.length > GUARDED_INSTANCES_MAX)
-    throw new CommandError(`--min-remaining is limited to changes of ${GUARDED_INSTANCES_MAX} instances`);
-  const size = guard === undefined ? BATCH_INSTANCES_MAX : GUARDED_INSTANCES_MAX;
   const all: OverrideResult[] = [];
-  for (let at = 0; at < instances.length; at += size) {
+  const addOutcome = (error: unknown): never => {
+    if (error instanceof CommandError)
+      error.message += all.length === 0 ? '; nothing was changed' : `; only ${all.length} instances were changed`;
+    throw error;
+  };
+  for (const batch of instances.length === 0 ? [[]] : splitIntoChunks(instances, BATCH_INSTANCES_MAX)) {
+    const otherWrites = nodeWrite !== undefined && all.length === 0 ? [nodeWrite] : [];
     let written: OverrideResult[] | undefined;
     for (let attempt = 0; written === undefined; attempt++) {
       if (attempt === ATTEMPTS_MAX) throw new CommandError('the overrides keep changing; run the command again');
-      written = await writeBatch(context, instances.slice(at, at + size), edit, await guard?.());
+      if (attempt > 0) await sleep(Math.random() * attempt * RETRY_STEP_MS, context.io.signal);
+      written = await writeBatch(context, batch, edit, (await guard?.().catch(addOutcome)) ?? [], otherWrites);
     }
     all.push(...written);
   }
@@ -68,29 +87,28 @@ async function writeBatch(
   { client, call }: Context,
   instances: readonly TargetInstance[],
   edit: Edit,
-  guardConditions: readonly Compare[] | undefined,
+  guardConditions: readonly Compare[],
+  otherWrites: readonly RequestOp[],
 ): Promise<OverrideResult[] | undefined> {
-  const keys = instances.flatMap(({ name, id }) =>
-    [OVERRIDES_PREFIX, DRAINS_PREFIX].map((root) => `${root}${name}/${id}`),
-  );
+  const roots = [OVERRIDES_PREFIX, DRAINS_PREFIX];
+  const keys = instances.flatMap(({ name, id }) => roots.map((root) => `${root}${name}/${id}`));
   const pairs: (KeyValue | undefined)[] = [];
-  for (let at = 0; at < keys.length; at += 2 * BATCH_INSTANCES_MAX) {
-    const success = keys.slice(at, at + 2 * BATCH_INSTANCES_MAX).map((key) => get(key));
-    const read = await client.txn({ success }, call);
-    pairs.push(...success.map((_, index) => getKeyValueAt(read, index)));
+  let revision = 0;
+  for (const chunk of splitIntoChunks(keys, OPERATIONS_MAX)) {
+    const read = await client.txn({ success: chunk.map((key) => get(key)) }, call);
+    revision ||= read.header!.revision;
+    pairs.push(...chunk.map((_, index) => getKeyValueAt(read, index)));
   }
   const plans = instances.map((instance, at) => planWrites(instance, pairs[2 * at], pairs[2 * at + 1], edit));
-  const keyConditions = keys.map((key, index) => unchanged(key, pairs[index]?.mod_revision ?? 0));
-  // Truncating is safe because the guard's first conditions detect any put to these keys.
-  const compare =
-    guardConditions === undefined
-      ? keyConditions
-      : [...guardConditions, ...keyConditions].slice(0, GUARDED_CONDITIONS_MAX);
-  const success = nestWrites(
-    plans.flatMap(({ writes }) => writes),
-    compare.length,
-    nested,
-  );
+  const conditions = [...guardConditions, ...keys.map((key, at) => unchanged(key, pairs[at]?.mod_revision ?? 0))];
+  if (conditions.length > CONDITIONS_MAX) {
+    // These detect any put to the keys whose own conditions do not fit.
+    const services = listConditionServices(instances);
+    const prefixes = roots.flatMap((root) => services?.map((name) => `${root}${name}/`) ?? root);
+    conditions.unshift(...prefixes.map((prefix) => unchangedSince(prefixRange(prefix), revision)));
+  }
+  const compare = conditions.slice(0, CONDITIONS_MAX);
+  const success = nestWrites([...otherWrites, ...plans.flatMap(({ writes }) => writes)], compare.length, nested);
   const isWritten = success.length === 0 || (await client.txn({ compare, success }, call)).succeeded;
   return isWritten ? plans.map(({ written }) => written) : undefined;
 }
@@ -123,7 +141,8 @@ function planWrites(target: TargetInstance, override: KeyValue | undefined, drai
   );
   const forcesRecord = isRecordChanged || (isPaired && overrideOps.length > 0);
   const writes = [...overrideOps, ...buildUpdateOps(`${DRAINS_PREFIX}${name}/${id}`, drain, record, 0n, forcesRecord)];
-  return { writes, written: { name, id, before, after, drainedNode: withdrawal.node } };
+  const drainedNode = target.drainedNodes?.[0] ?? withdrawal.node;
+  return { writes, written: { name, id, before, after, drainedNode, isChanged: writes.length > 0 } };
 }
 
 function buildUpdateOps(

@@ -1,11 +1,14 @@
-/** Looks up a service's override by its current and former IDs. */
+/** Looks up a service's override by its current and former IDs, and by its node. */
 import { groupBy } from '../../../model/grouping.ts';
 import { isFormerId, stripPort } from '../../../model/services/former-id.ts';
-import type { Override } from '../../../model/services/override.ts';
+import { readNodeFromId } from '../../../model/services/instance.ts';
+import { listNodeNames, parseNodeDrainKey } from '../../../model/services/node-drain.ts';
+import { OVERRIDES_PREFIX, type Override } from '../../../model/services/override.ts';
 import type { AgentService } from '../../service/service.ts';
 
 export class OverrideIndex {
   readonly #overrides: ReadonlyMap<string, Override>;
+  readonly #drainedNodes = new Set<string>();
   readonly #isDefined: (path: string) => boolean;
   #pathsByStem: ReadonlyMap<string, readonly string[]> | undefined;
   #dependsOnOtherServices = false;
@@ -17,6 +20,10 @@ export class OverrideIndex {
   constructor(overrides: ReadonlyMap<string, Override>, isDefined: (path: string) => boolean) {
     this.#overrides = new Map(overrides);
     this.#isDefined = isDefined;
+    for (const [path, { state }] of overrides) {
+      const node = parseNodeDrainKey(OVERRIDES_PREFIX + path);
+      if (node !== undefined && state !== undefined) this.#drainedNodes.add(node);
+    }
   }
 
   /** Whether a result so far could change when another service is added or removed. */
@@ -24,8 +31,20 @@ export class OverrideIndex {
     return this.#dependsOnOtherServices;
   }
 
-  /** The current ID takes precedence. */
   find(service: AgentService): Override {
+    const own = this.#findById(service);
+    return own.state === undefined && this.#isOnDrainedNode(service) ? { ...own, state: 'draining' } : own;
+  }
+
+  #isOnDrainedNode({ id, node, attrs: { cluster } }: AgentService): boolean {
+    if (this.#drainedNodes.size === 0) return false;
+    // Only a Kubernetes instance has an ID that starts with its cluster.
+    const names = listNodeNames(node, cluster === readNodeFromId(id) ? cluster : undefined);
+    return names.some((name) => this.#drainedNodes.has(name));
+  }
+
+  /** The current ID takes precedence. */
+  #findById(service: AgentService): Override {
     if (this.#overrides.size === 0) return {};
     const { name, id, consul } = service;
     const current = this.#overrides.get(`${name}/${id}`) ?? {};

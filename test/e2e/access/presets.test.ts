@@ -73,7 +73,7 @@ describe('a preset is sufficient', () => {
     expect((await login(`${team}application`).resolve(name)).pick().port).toBe(port);
     await fixture.waitForOutput(`failing ${name}`, /refused/i);
     await expect.poll(() => runOk(`get --prefix /_roster/holds/instances/${name}/`), POLL_OPTIONS).toContain('good');
-    expect((await ctl(`service drain ${name} good`)).code).toBe(0);
+    expect((await ctl(`service drain ${name} good --force`)).code).toBe(0);
     await fixture.waitForOutput(`service get ${name}`, /drain/i);
     for (const line of [`service get ${name}`, ...(team === '' ? ['service list', 'node list', 'doctor'] : [])]) {
       await runOk(line, `${team}viewer`);

@@ -25,7 +25,8 @@ async function setUp(agentGrants = listGrants('agent', { service: ['web'] })) {
   const site = new TestDeployment(store.endpoint);
   onTestFinished(() => site.close());
   const ctl = async (line: string): Promise<string> => {
-    const { code, stdout, stderr } = await site.ctl(line);
+    // The container is its service's only instance.
+    const { code, stdout, stderr } = await site.ctl(/^\w+ drain /.test(line) ? `${line} --force` : line);
     expect(code, `${line}: ${stderr}`).toBe(0);
     return stdout;
   };
@@ -59,7 +60,8 @@ async function setUp(agentGrants = listGrants('agent', { service: ['web'] })) {
     await waitFor({ port: run('first', 'web-9') }, id);
     await ctl(`service drain web ${id}`);
     remove('first');
-    await waitFor({ port: run('second', 'web-9'), state: 'up' }, id);
+    await waitFor({ port: run('second', 'web-9') }, id);
+    await expect.poll(() => ctl(`get ${OVERRIDES_PREFIX}web/${id}`), { timeout: 30_000 }).toBe('');
   };
   const agent = await startAgent();
   await waitFor({ port: run('old'), state: 'up' });

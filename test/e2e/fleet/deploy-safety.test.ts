@@ -133,7 +133,7 @@ describe('service and node commands', () => {
       try {
         await deployment.startAgent('a', [{ name: 'web', port, check: { tcp: true, interval: '1h' } }]);
         await deployment.waitForOutput('service list', /1\/1/);
-        await deployment.ctl('node drain a');
+        await deployment.ctl('node drain a --force');
         await once(application.close(), 'close');
         expect(await readOutput(deployment, 'node resume a')).toBe(`Resumed a:web:${port}.\n`);
         expect((await deployment.ctl('service wait web --timeout 100ms')).code).toBe(1);
@@ -153,7 +153,7 @@ describe('service and node commands', () => {
       );
       await deployment.ctl('service maintenance web x -m disk');
       await deployment.ctl('service weight web x 5 -m tuning');
-      expect(await readOutput(deployment, 'service drain web --all -m deploy')).toBe(
+      expect(await readOutput(deployment, 'service drain web --all --force -m deploy')).toBe(
         'Draining y and z. Still in maintenance: x.\n',
       );
       expect(await readOutput(deployment, 'service resume web --all')).toBe(
@@ -163,8 +163,8 @@ describe('service and node commands', () => {
       expect(await readOutput(deployment, 'service resume web --all')).toBe('Resumed x.\n');
 
       await deployment.ctl('service drain web x');
-      for (const line of ['node drain a', 'node drain a', 'service drain web y']) await deployment.ctl(line);
-      expect(await readOutput(deployment, 'node list')).toContain('alive, 3 instances draining');
+      for (const line of ['node drain a --force', 'node drain a', 'service drain web y']) await deployment.ctl(line);
+      expect(await readOutput(deployment, 'node list')).toContain('alive, drained, 3 instances draining');
       expect(await readOutput(deployment, 'service resume web y')).toBe('Still drained by "node drain": y.\n');
       expect(await readOutput(deployment, 'node resume a')).toBe(
         'Resumed y and z. Still drained by "service drain": x.\n',
@@ -183,7 +183,8 @@ describe('service and node commands', () => {
     withDeployment(async (deployment) => {
       const services = ['x', 'y', 'z'].map((id, at) => ({ name: 'web', id, port: 81 + at }));
       const first = await deployment.startAgent('a', services);
-      for (const line of ['service weight web x 5', 'service drain web y', 'node drain a']) await deployment.ctl(line);
+      for (const line of ['service weight web x 5', 'service drain web y', 'node drain a --force'])
+        await deployment.ctl(line);
       await first.stop();
       await deployment.startAgent('b', services.slice(0, 2));
       await deployment.waitForOutput('get --prefix /_roster/drains/ --keys-only', /^\S+\/z\s*$/);
@@ -219,7 +220,7 @@ describe('service and node commands', () => {
         stderr: expect.stringMatching(/cannot drain web.*\n.*--prefix/),
       });
       await deployment.waitForOutput('service get web --prefix /svc', /custom +a /);
-      expect(await deployment.ctl('node drain a --prefix /svc')).toMatchObject({
+      expect(await deployment.ctl('node drain a --force --prefix /svc')).toMatchObject({
         code: 0,
         stdout: 'Draining custom.\n',
       });
@@ -239,7 +240,8 @@ describe('service and node commands', () => {
       expect(await readOutput(deployment, 'service list')).toMatch(/STATUS\nweb +0\/1 +1 held\n$/);
       expect((await deployment.ctl('service get hello')).stderr).toContain('not found');
       expect(await readOutput(deployment, 'service weight web --node a 2')).toBe('Set the weight of custom to 2.\n');
-      expect(await readOutput(deployment, 'node drain a')).toBe('Draining custom.\n');
+      expect((await deployment.ctl('node drain a')).stderr).toContain('no serving instance left');
+      expect(await readOutput(deployment, 'node drain a --force')).toBe('Draining custom.\n');
       await put(deployment, buildProcessKeys('b', { instances: 1, services: { hello: 1 } }, false));
       expect(await readOutput(deployment, 'service list')).toMatch(/hello +0\/1 +1 expired/);
       expect(await readOutput(deployment, 'service get hello')).toMatch(/b:hello:1 +b +expired/);
@@ -256,7 +258,9 @@ describe('service and node commands', () => {
       expect(await readOutput(deployment, 'service list --tag blue')).toMatch(/TAGS\nweb +1\/1 +healthy +blue\n$/);
       expect((await readOutput(deployment, 'service get web --tag blue')).match(/a:web:\d+/g)).toEqual(['a:web:81']);
       expect((await deployment.ctl('service weight web a:web:81 0')).stderr).toBe('');
-      expect((await deployment.ctl('service weight web a:web:82 0')).stderr).toContain('will receive no traffic');
+      expect((await deployment.ctl('service weight web a:web:82 0 --force')).stderr).toContain(
+        'will receive no traffic',
+      );
       expect(await readOutput(deployment, 'service list')).toMatch(/web +2\/2 +no traffic \(all weights are 0\)/);
       expect((await deployment.ctl('service wait web --timeout 100ms')).stderr).toContain('all weights are 0');
       expect((await deployment.ctl('failing web')).code).toBe(1);

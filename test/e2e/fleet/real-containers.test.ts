@@ -46,7 +46,7 @@ describe.skipIf(findDockerSkipReason())('with a real engine', () => {
         site.waitForOutput(`get /catalog/shop/${ID}`, new RegExp(`"state":"${state}".*"container":"${container}"`));
       const old = await engine.start('shop-1', CONTAINER);
       await waitFor('up', old);
-      expect(await site.ctl(`service drain shop ${ID}`)).toMatchObject({ code: 0 });
+      expect(await site.ctl(`service drain shop ${ID} --force`)).toMatchObject({ code: 0 });
       await engine.api('POST', '/containers/shop-1/stop?t=0');
       await site.waitForOutput(`get /catalog/shop/${ID}`, /^$/);
       await engine.api('POST', '/containers/shop-1/start');

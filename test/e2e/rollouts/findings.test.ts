@@ -77,7 +77,7 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
     const fleet = await start(context, 1);
     await fleet.add('registrator exec', 1, { minHealthy: '1h' });
     await fleet.waitUntilServing('10');
-    await fleet.ctlOk(`service drain web ${formatId(fleet.instances[0]!)}`);
+    await fleet.ctlOk(`service drain web ${formatId(fleet.instances[0]!)} --force`);
     await fleet.publishOk('20');
     await fleet.waitUntilServing('20', '10');
     await fleet.ctlOk(`service resume web ${formatId(fleet.instances[0]!)}`);

@@ -158,6 +158,16 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       expect(await listDrains('web')).toBe('');
     });
 
+    it('rolls back a first deploy, but keeps new containers that are the last to serve', async (context) => {
+      const project = await createProject(context, 'solo');
+      await expect(project.deploy('misspelled', { REPLICAS: '1' })).rejects.toThrow('Deploy failed');
+      expect(await project.listVersions()).toEqual(['']);
+      await project.deploy('v1', { REPLICAS: '1' });
+      await ctl('service maintenance solo --all');
+      await expect(project.deploy('misspelled', { REPLICAS: '1' })).rejects.toThrow('Kept the new containers');
+      expect(await project.listVersions()).toEqual(['misspelled running', 'v1 running']);
+    });
+
     it('can be interrupted at each step and run again', SOAK_ONLY, async (context) => {
       const project = await createProject(context, 'api');
       await project.deploy('v1');

@@ -289,7 +289,7 @@ it("drains a command running under exec, and lists each of the node's agents", a
     await expect
       .poll(listProcesses, { timeout: 30_000 })
       .toMatchObject(Array(2).fill({ state: 'alive', services: { web: 1 } }));
-    expect(await fixture.ctl('node drain app')).toMatchObject({ code: 0 });
+    expect(await fixture.ctl('node drain app --force')).toMatchObject({ code: 0 });
     expect((await fixture.ctl('service list')).stdout).toContain('2 draining');
     await first.stop();
     expect(await listProcesses()).toMatchObject([{ state: 'alive' }]);

@@ -1,4 +1,4 @@
-/** Removing the last healthy instance from rotation prints a warning, and `--min-remaining` prevents it. */
+/** Removing a service's last serving instance needs `--force`, and `--min-remaining` keeps more of them. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { TestDeployment } from '../../../e2e/fleet/deployment.ts';
@@ -6,6 +6,9 @@ import { buildInstanceKeys, type Keys } from '../../../model/fleet/keys.ts';
 import { type Store, tieredStores } from '../../stores.ts';
 
 const WARNING = 'Warning: no healthy instance of "web" will remain in use; --min-remaining 1 prevents this\n';
+const REJECTION =
+  'Error: service "web" would have no serving instance left; nothing was changed\n' +
+  'hint: start or resume another instance first, or add --force to accept the outage\n';
 
 describe.each(tieredStores)('on %s', (_kind, start) => {
   let store: Store;
@@ -40,7 +43,7 @@ describe.each(tieredStores)('on %s', (_kind, start) => {
     ['service maintenance web --node b', 'maintenance'],
     ['node drain b', 'draining'],
     ['service weight web --node b 0', '"weight":0'],
-  ])('%s warns about the last instance, or fails with --min-remaining', async (line, override) => {
+  ])('%s removes the last instance only deliberately, and never with --min-remaining', async (line, override) => {
     await startAgents('a', 'b');
     expect(await fixture.ctl('service drain web --node a --min-remaining 2')).toMatchObject({ code: 1 });
     expect(await fixture.ctl('service drain web --node a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
@@ -48,10 +51,15 @@ describe.each(tieredStores)('on %s', (_kind, start) => {
       code: 1,
       stderr: 'Error: service "web" would keep 0 healthy instances, but --min-remaining is 1; nothing was changed\n',
     });
+    const isDeliberate = override === 'maintenance';
+    if (!isDeliberate) {
+      expect(await fixture.ctl(line)).toMatchObject({ code: 1, stderr: REJECTION });
+      expect(await fixture.ctl(`${line} --force --min-remaining 1`)).toMatchObject({ code: 1 });
+    }
     expect(await listOverrides()).toHaveLength(1);
-    const { code, stderr } = await fixture.ctl(line);
+    const { code, stderr } = await fixture.ctl(isDeliberate ? line : `${line} --force`);
     expect(code).toBe(0);
-    expect(stderr).toMatch(line.includes('weight') ? /^Warning: all weights .*\n$/ : WARNING);
+    expect(stderr).toMatch(line.includes('weight') ? /^Warning: all weights .*\n$/ : isDeliberate ? WARNING : /^$/);
     expect((await fixture.ctl('get /_roster/overrides/web/b:web:82')).stdout).toContain(override);
   });
 
@@ -73,7 +81,30 @@ describe.each(tieredStores)('on %s', (_kind, start) => {
     for (const root of ['services', 'catalog']) await client.delete(`/${root}/web/g:web:87`);
     await fixture.waitForOutput('service get web', /g:web:87 .* expired/);
     expect((await fixture.ctl('node drain a --min-remaining 1')).stderr).toContain('would keep 0 healthy instances');
-    expect(await fixture.ctl('node drain a')).toMatchObject({ code: 0, stderr: WARNING });
+    expect(await fixture.ctl('node drain a')).toMatchObject({ code: 1, stderr: REJECTION });
+  });
+
+  it('lets all but one of many concurrent drains succeed', async () => {
+    const nodes = [...'abcdefghijkl'];
+    await startAgents(...nodes);
+    const outcomes = await Promise.all(
+      nodes.map((node, at) =>
+        fixture.ctl(
+          [`node drain ${node}`, `service drain web --node ${node}`, `service weight web --node ${node} 0`][at % 3]!,
+        ),
+      ),
+    );
+    expect(outcomes.filter(({ code }) => code !== 0).map(({ stderr }) => stderr)).toEqual([REJECTION]);
+  });
+
+  it('names every service that a node drain would empty', async () => {
+    await fixture.startAgent(
+      'a',
+      ['api', 'db', 'web'].map((name, at) => ({ name, port: 81 + at })),
+    );
+    await put(buildInstanceKeys('db', 'b'));
+    expect((await fixture.ctl('node drain a')).stderr).toContain('services "api" and "web" would have no serving');
+    expect(await listOverrides()).toEqual([]);
   });
 
   it('enforces --min-remaining across concurrent commands', async () => {
@@ -96,6 +127,6 @@ describe.each(tieredStores)('on %s', (_kind, start) => {
     expect(await listOverrides()).toEqual([]);
     await put(buildInstanceKeys('s69', 'b'));
     expect(await fixture.ctl('node drain a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
-    expect(await listOverrides()).toHaveLength(70);
+    expect(await listOverrides()).toHaveLength(71);
   });
 });

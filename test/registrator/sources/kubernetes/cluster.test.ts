@@ -158,7 +158,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await fixture.waitForInstances('blog', formatHealthyPods(1, 2));
     const select = async (...command: string[]) =>
       JSON.parse((await fixture.ctl(...command, '-w', 'json')).stdout).instances.map(({ id }: { id: string }) => id);
-    expect(await select('node', 'drain', 'east')).toHaveLength(2);
+    expect(await select('node', 'drain', 'east', '--force')).toHaveLength(2);
     const west = await fixture.startAgent('--kubernetes-cluster=west');
     await expect.poll(() => west.process.stderr).toContain('this cluster was registered under another name');
     expect(east.process.stderr).not.toContain('another name');
@@ -336,7 +336,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     store.silent = false;
     store.cut();
     await fixture.waitForInstances('feed', formatHealthyPods(1));
-    expect(await fixture.ctl('service', 'drain', 'feed', '--node', 'n1')).toMatchObject({ code: 0 });
+    expect(await fixture.ctl('service', 'drain', 'feed', '--node', 'n1', '--force')).toMatchObject({ code: 0 });
     await fixture.waitForInstances('feed', ['10.244.0.1:8080 draining']);
     expect(await agent.get('/health')).toContain('kubernetes is stale');
   });
@@ -358,7 +358,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await first.process.kill('SIGKILL');
     await restore();
     await fixture.waitForInstances('chat', formatHealthyPods(1));
-    expect(await fixture.ctl('service', 'drain', 'chat', '--node', 'n1')).toMatchObject({ code: 0 });
+    expect(await fixture.ctl('service', 'drain', 'chat', '--node', 'n1', '--force')).toMatchObject({ code: 0 });
     expect(await second.get('/health')).toContain('kubernetes is stale');
   });
 
