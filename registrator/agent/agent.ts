@@ -23,7 +23,8 @@ import { AGENT_DEFAULTS, type AgentOptions, findOwnAddress } from './agent-optio
 import { createUsableFinder } from './find-usable.ts';
 import { collectReads, ReportSource } from './reports.ts';
 import { countByName, gatherServices, type ServiceCollector } from './service-collector.ts';
-import { handOverLeases, inheritLeases } from './state/lease-handover.ts';
+import { handOverLeases, inheritLeases, NO_HANDOVER } from './state/lease-handover.ts';
+import { UnsavedRegistrations } from './state/unsaved-registrations.ts';
 import { UnpublishedRoutes } from './unpublished-routes.ts';
 
 /**
@@ -112,14 +113,21 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   const markerClient = 'registry' in deps ? deps.markers : deps.client;
   let isReady = false;
   const { stateDir } = options;
-  const inheritedLeases = stateDir === undefined ? [] : await inheritLeases(stateDir);
+  const { leases: inheritedLeases, hasUnsavedRegistrations } =
+    stateDir === undefined ? NO_HANDOVER : await inheritLeases(stateDir);
   let overrideSource: RemoteInput | undefined;
   let onChange = (): void => {};
   const registry = 'registry' in deps ? deps.registry : new EtcdRegistry(deps.client);
   const isReplica = deps.replicate !== undefined;
   // Replicas have different histories, so flap damping would make a failover change the list.
   const findUsable = isReplica ? undefined : createUsableFinder(registry, layouts);
-  const collector = gatherServices(options, log, () => onChange(), findUsable);
+  const sources = [...(options.sources ?? [])];
+  const root = layouts.find(({ kind }) => kind === 'json')?.root;
+  if (hasUnsavedRegistrations && options.api !== undefined && root !== undefined)
+    sources.push(
+      new UnsavedRegistrations({ registrations: options.api.registrations, registry, leases: inheritedLeases, root }),
+    );
+  const collector = gatherServices({ ...options, sources }, log, () => onChange(), findUsable);
   const { state } = collector;
   const omitDenied = (services: ReadonlyMap<string, AgentService>): ReadonlyMap<string, AgentService> => {
     const { denials } = writer.status;

@@ -5,7 +5,7 @@ import { freePort } from '../support/ports.ts';
 import { followPage, formatWaitLoop } from './pages.ts';
 
 it('the agent API page shows the actual output of its commands', async (context) => {
-  requirePeers(context, 'dig', 'curl');
+  requirePeers(context, 'dig', 'curl', 'jq');
   const [api, dns] = [await freePort(), await freePort()];
   const store = await startEmbedded();
   try {
@@ -20,6 +20,9 @@ it('the agent API page shows the actual output of its commands', async (context)
       },
       steps: {
         // DNS lags slightly behind the store, and a service's state lags slightly behind its health reports.
+        'curl -s "localhost:8500/v1/health': {
+          before: formatWaitLoop('curl -s "localhost:8500/v1/health/service/shop?passing" | grep -q 8080'),
+        },
         dig: { before: formatWaitLoop('dig @127.0.0.1 -p 8600 +short shop.service.roster | grep -q .') },
         'curl -s localhost:8500/services -d \'{"name": "worker"': {
           until: {

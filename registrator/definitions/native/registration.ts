@@ -14,6 +14,9 @@ import { DefinitionError, parseServiceDefinition } from './definition.ts';
 /** Maximum number of checks per service. */
 export const CHECKS_MAX = 20;
 
+/** Stands in for the unknown check of a recovered registration. Long, because the original TTL is unknown too. */
+export const RECOVERED_CHECK = { ttl: '10m' } as const;
+
 export interface RegisteredCheck {
   /** Unique within this agent. */
   readonly id: string;
@@ -38,6 +41,8 @@ export interface ServiceRegistration {
   readonly checks: readonly RegisteredCheck[];
   /** Re-register the service when the agent restarts. */
   readonly keep: boolean;
+  /** The request did not ask for `keep`, so it does not fail if the registration cannot be saved. */
+  readonly isKeptByDefault?: boolean;
   /** Describes each part of the request that was ignored, and why. */
   readonly omissions?: readonly string[];
 }
@@ -48,6 +53,8 @@ export interface RegistrationRequest {
   readonly body: unknown;
   /** Set if the caller had a token or used a Unix socket, so that anonymous callers cannot change the instance. */
   readonly isProtected?: boolean | undefined;
+  /** Set if the request was rebuilt from the instance's record in the store, which lacks the checks. */
+  readonly isRecovered?: boolean | undefined;
 }
 
 /** Parses a request body. Throws a {@link RequestError} if it is invalid. */
@@ -57,7 +64,7 @@ export type RegistrationParser = (body: unknown, context: RegistrationContext, c
 export type RegistrationContext = Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>;
 
 const options = z.object({
-  keep: z.boolean({ error: 'keep: expected true or false' }).default(false),
+  keep: z.boolean({ error: 'keep: expected true or false' }).optional(),
   deregister_after: z
     .string({ error: 'deregister_after: expected a duration string such as "5m"' })
     .transform((value) => parseDuration(value, 'ms') ?? Number.NaN)
@@ -84,7 +91,12 @@ export const parseNativeRegistration: RegistrationParser = (body, context, canKe
   if (deregisterAfterMs !== undefined && checks.length === 0) {
     throw new RequestError(400, 'deregister_after: requires a health check; add "check" to the service');
   }
-  return { service, checks: checks.map((check) => ({ ...check, deregisterAfterMs })), keep };
+  return {
+    service,
+    checks: checks.map((check) => ({ ...check, deregisterAfterMs })),
+    keep: keep ?? canKeep,
+    isKeptByDefault: keep === undefined,
+  };
 };
 
 /** Validates a service using the service file rules, and applies defaults. */

@@ -7,6 +7,7 @@ import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
 import { STORE_WAIT_MS, waitForStore } from '../../agent/store-wait.ts';
 import type { ServiceRegistration } from '../../definitions/native/registration.ts';
+import { RECOVERED_CHECK } from '../../definitions/native/registration.ts';
 import { RequestError } from '../../request-error.ts';
 import { type AgentService, fullName } from '../../service/service.ts';
 import { REGISTRATIONS_MAX, type RegisteredService, type Registrations } from '../../sources/api/registrations.ts';
@@ -60,6 +61,7 @@ export function createServiceRoutes(agent: RunningAgent, registrations: Registra
   app.put('/services/:name/:id/:word{pass|warn|fail}', async (context, next) => {
     const { name, id, word } = context.req.param();
     // Services from other sources expose no check status, so the generic route handles them.
+    await addRecoveredCheck(registrations, `${name}/${id}`);
     const registered = registrations.get(`${name}/${id}`);
     if (registered === undefined) return next();
     if (!registered.checks.some((check) => check.hasTtl)) {
@@ -70,6 +72,14 @@ export function createServiceRoutes(agent: RunningAgent, registrations: Registra
     return context.text('ok\n', word !== 'fail' || (await waitForStore(agent, name)) ? 200 : 202);
   });
   return app;
+}
+
+/** A heartbeat shows that a recovered registration had a TTL check. */
+async function addRecoveredCheck(registrations: Registrations, service: string): Promise<void> {
+  const registered = registrations.get(service);
+  if (!registered?.request.isRecovered || registered.checks.some((check) => check.hasTtl)) return;
+  const body = { ...(registered.request.body as object), check: RECOVERED_CHECK };
+  await registrations.registerUnless({ ...registered.request, body }, () => registrations.get(service) !== registered);
 }
 
 /** @throws RequestError if the agent lacks permission to write the service */
@@ -99,11 +109,11 @@ export function createConflictCheck(
 export async function deregister(service: string, agent: RunningAgent, registrations: Registrations): Promise<void> {
   if (registrations.get(service) === undefined) {
     const other = agent.services().get(service);
-    if (other === undefined) throw new RequestError(404, `service ${service} not found`);
-    throw notRemovableError(other);
+    if (other !== undefined) throw notRemovableError(other);
   }
   agent.setMaintenance(service, false);
-  await registrations.deregister(service);
+  // The service may be about to be recovered from the store, which this call prevents.
+  if (!(await registrations.deregister(service))) throw new RequestError(404, `service ${service} not found`);
 }
 
 const isFromFile = ({ origin }: AgentService): boolean => origin.startsWith('file:');

@@ -1,8 +1,9 @@
 /**
- * The source for services registered over HTTP or in Consul definition files. Registrations with `keep` are saved in
- * the state directory and restored when the agent restarts.
+ * The source for services registered over HTTP or in Consul definition files. Registrations are saved in the state
+ * directory and restored when the agent restarts.
  */
 import { existsSync } from 'node:fs';
+import { readBootId } from '../../../lib/host/boot.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import type { CheckStatus } from '../../../model/services/check-result.ts';
@@ -35,6 +36,7 @@ export interface RegisteredService {
 
 interface Entry extends RegisteredService {
   readonly keep: boolean;
+  readonly isKeptByDefault: boolean;
   /** The result of {@link computePassingTtlsKey} when the registration was last saved. */
   savedTtlsKey?: string;
   /** Stops listening for heartbeats. */
@@ -44,7 +46,7 @@ interface Entry extends RegisteredService {
 export interface RegistrationsOptions {
   /** Request body parsers, keyed by format name. */
   readonly parsers: Readonly<Record<string, RegistrationParser>>;
-  /** Where registrations with `keep` are saved. */
+  /** Where registrations are saved. */
   readonly state?: StateDirectory | undefined;
   /** Whether a service may have a check that runs a command on this host. */
   readonly allowCommands: boolean;
@@ -65,6 +67,8 @@ export class Registrations implements Source {
   #context: SourceContext | undefined;
   /** Tail of the change queue. Changes run serially so that memory and disk stay consistent. */
   #queueTail: Promise<unknown> = Promise.resolve();
+  /** Called for every deregistration, even of a service that is not registered. */
+  onDeregister: ((service: string) => void) | undefined;
 
   constructor(options: RegistrationsOptions) {
     this.#options = options;
@@ -178,24 +182,43 @@ export class Registrations implements Source {
     change: () => RegistrationRequest,
     validate?: (registration: ServiceRegistration) => void,
   ): Promise<RegisteredService> {
-    const registered = await this.#enqueue(async () => {
-      const request = change();
-      const registration = this.parse(request.form, request.body);
-      validate?.(registration);
-      const name = fullName(registration.service);
-      const replaced = this.#findReplaced(registration);
-      const entry = this.#createEntry(registration, request, false);
-      if (entry.keep) await this.#save(entry);
-      for (const previous of replaced)
-        if (!entry.keep || fullName(previous.service) !== name) await this.#removeSaved(previous);
-      this.#supersede(replaced, entry, registration);
-      for (const reason of replaced.length === 0 ? (registration.omissions ?? []) : []) {
-        this.#context!.log.warn({ service: name, reason }, 'part of a service definition is not supported');
-      }
-      return entry;
-    });
+    const registered = await this.#enqueue(() => this.#register(change(), validate));
     await this.#hostnames!.pending(registered.service);
     return registered;
+  }
+
+  /** Resolves to false if `isObsolete` returns true once all earlier changes are complete. */
+  registerUnless(request: RegistrationRequest, isObsolete: () => boolean): Promise<boolean> {
+    return this.#enqueue(async () => {
+      if (isObsolete()) return false;
+      await this.#register(request);
+      return true;
+    });
+  }
+
+  async #register(
+    request: RegistrationRequest,
+    validate?: (registration: ServiceRegistration) => void,
+  ): Promise<Entry> {
+    const { log } = this.#context!;
+    const registration = this.parse(request.form, request.body);
+    validate?.(registration);
+    const name = fullName(registration.service);
+    const replaced = this.#findReplaced(registration);
+    const entry = this.#createEntry(registration, request, false);
+    try {
+      if (entry.keep) await this.#save(entry);
+    } catch (error) {
+      // A full disk must not keep an instance out of service.
+      if (!entry.isKeptByDefault) throw error;
+      log.warn({ service: name, reason: toErrorMessage(error) }, 'the registration will not survive a restart');
+    }
+    for (const previous of replaced)
+      if (!entry.keep || fullName(previous.service) !== name) await this.#removeSaved(previous);
+    this.#supersede(replaced, entry, registration);
+    for (const reason of replaced.length === 0 ? (registration.omissions ?? []) : [])
+      log.warn({ service: name, reason }, 'part of a service definition is not supported');
+    return entry;
   }
 
   /**
@@ -204,6 +227,7 @@ export class Registrations implements Source {
    */
   deregister(service: string, only?: RegisteredService): Promise<boolean> {
     return this.#enqueue(async () => {
+      this.onDeregister?.(service);
       const entry = this.#entries.get(service);
       if (entry === undefined || (only !== undefined && entry !== only)) return false;
       await this.#removeSaved(entry);
@@ -258,13 +282,19 @@ export class Registrations implements Source {
   }
 
   #createEntry(
-    { service, checks, keep }: ServiceRegistration,
+    { service, checks, keep, isKeptByDefault = false }: ServiceRegistration,
     request: RegistrationRequest,
     isRestored: boolean,
   ): Entry {
     if (checks.length > CHECKS_MAX) throw new RequestError(400, `a service is limited to ${CHECKS_MAX} checks`);
     const tracked = checks.map((check) => this.#track(service, check, isRestored));
-    return { service: { ...service, checks: tracked.map(({ check }) => check) }, checks: tracked, keep, request };
+    return {
+      service: { ...service, checks: tracked.map(({ check }) => check) },
+      checks: tracked,
+      keep,
+      isKeptByDefault,
+      request,
+    };
   }
 
   #track(service: AgentService, registered: RegisteredCheck, isRestored: boolean): TrackedCheck {
@@ -312,6 +342,8 @@ export class Registrations implements Source {
         ...entry.request,
         passing: passing === '' ? [] : passing.split('\n'),
         hasDeadlines: true,
+        // Without a check, nothing would notice that the application has not come back.
+        bootId: entry.isKeptByDefault && entry.checks.length === 0 ? readBootId() : undefined,
       });
       this.#restoreErrors.delete(this.#options.state!.resolvePath(fullName(entry.service)));
     } catch (error) {
@@ -323,6 +355,8 @@ export class Registrations implements Source {
     try {
       if (keep) await this.#options.state?.remove(fullName(service));
     } catch (error) {
+      // The directory may have been unusable when the service was registered.
+      if ((error as NodeJS.ErrnoException).code === 'ENOTDIR') return;
       throw new RequestError(500, `cannot remove the registration from the state directory: ${toErrorMessage(error)}`);
     }
   }
@@ -386,6 +420,11 @@ export class Registrations implements Source {
       try {
         const form = parsers[saved?.form ?? ''];
         if (saved === undefined || form === undefined) throw new Error('the file is corrupt');
+        if (saved.bootId !== undefined && saved.bootId !== readBootId()) {
+          log.info({ file }, 'dropped a registration without a check, because the host has rebooted');
+          await state!.removeFile(file);
+          continue;
+        }
         const entry = this.#createEntry(form(saved.body, this.#context!, true), saved, true);
         await state!.renameToService(file, fullName(entry.service));
         if (saved.hasDeadlines) entry.savedTtlsKey = saved.passing.join('\n');

@@ -13,6 +13,9 @@ const savedRegistrationSchema = z.object({
   form: z.string(),
   body: z.unknown(),
   isProtected: z.boolean().optional(),
+  isRecovered: z.boolean().optional(),
+  /** Set if the registration ends when the host reboots. */
+  bootId: z.string().optional(),
   /** IDs of the TTL checks that were passing. */
   passing: z.array(z.string()),
   /** True if the heartbeat deadlines are in the agent's state file. Otherwise, `passing` checks get a full TTL. */
@@ -61,7 +64,11 @@ export class StateDirectory {
   }
 
   async remove(service: string): Promise<void> {
-    await rm(this.resolvePath(service), { force: true });
+    await this.removeFile(this.resolvePath(service));
+  }
+
+  async removeFile(file: string): Promise<void> {
+    await rm(file, { force: true });
   }
 
   /** Hashes the service name, which can contain characters that are invalid in file names. */

@@ -34,7 +34,7 @@ describe('node ID', () => {
     await handOverLeases(directory, [7n]);
     // The clone may not get its hostname until after its first boot.
     expect([boot('template', 'm2'), boot('vm2', 'm2'), boot('renamed', 'm2')]).toEqual(['template', 'vm2', 'vm2']);
-    expect(await inheritLeases(directory)).toEqual([]);
+    expect((await inheritLeases(directory)).leases).toEqual([]);
   });
 
   it('survives a rename, a new machine ID, and a move with --hostname', () => {

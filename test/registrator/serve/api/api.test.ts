@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -176,11 +176,11 @@ describe('self-registration API', () => {
     expect(log.lines).toContain('warn service deregistered because its health check kept failing');
   });
 
-  it('restores only registrations with keep after a restart', async () => {
+  it('restores registrations after a restart, unless they have opted out', async () => {
     const stateDir = join(directory, 'state');
     const before = await start({ stateDir });
-    const withCheck = { name: 'b', id: 'b', port: 2, keep: true, check: { ttl: '60s' } };
-    for (const body of [{ name: 'a', port: 1 }, withCheck, { name: 'c', port: 3, keep: true }]) {
+    const withCheck = { name: 'b', id: 'b', port: 2, check: { ttl: '60s' } };
+    for (const body of [{ name: 'a', port: 1, keep: false }, withCheck, { name: 'c', port: 3 }]) {
       expect((await before.ask('POST', '/services', body)).status).toBe(200);
     }
     await before.ask('PUT', '/services/b/b/pass');
@@ -198,6 +198,34 @@ describe('self-registration API', () => {
     expect([...after.agent.services().keys()]).toEqual(['b/b']);
     expect(after.agent.services().get('b/b')!.state).toBe('up');
     expect(after.log.reasons).toContain('the file is corrupt');
+  });
+
+  it('restores no instance as usable after a reboot without evidence, unless it has asked for keep', async () => {
+    const stateDir = join(directory, 'state');
+    const before = await start({ stateDir });
+    const bodies = { unchecked: {}, kept: { keep: true }, beating: { check: { ttl: '1h' } } };
+    for (const [at, [name, fields]] of Object.entries(bodies).entries())
+      await before.ask('POST', '/services', { name, id: 'x', port: 1 + at, ...fields });
+    await before.ask('PUT', '/services/beating/x/pass');
+    await eventually('all are up', async () => Object.keys(await readPairs()).length === 3);
+    running = [];
+    await before.stop({ kind: 'keep' });
+    for (const file of (await readdir(stateDir)).flatMap((name) => (name === 'host' ? [] : join(stateDir, name))))
+      await writeFile(file, (await readFile(file, 'utf8')).replace(/("boot(?:Id)?":)"[^"]*"/, '$1"earlier"'));
+    const after = await start({ stateDir });
+    await after.agent.ready;
+    expect([...after.agent.services().keys()].sort()).toEqual(['beating/x', 'kept/x']);
+    expect(Object.keys(await readPairs())).toEqual([expect.stringContaining('kept/x')]);
+  });
+
+  it('registers a service that it cannot save, unless it has asked for keep', async () => {
+    const stateDir = join(directory, 'file');
+    await writeFile(stateDir, '');
+    const { ask, log } = await start({ stateDir });
+    expect((await ask('POST', '/services', { name: 'a', id: 'x', port: 1, keep: true })).status).toBe(500);
+    expect((await ask('POST', '/services', { name: 'a', id: 'x', port: 1 })).status).toBe(200);
+    expect(log.lines).toContain('warn the registration will not survive a restart');
+    expect((await ask('DELETE', '/services/a/x')).status).toBe(200);
   });
 
   it('rejects cross-origin browser requests', async () => {
