@@ -46,6 +46,18 @@ const OUTAGE_BUGS: readonly Bug[] = [
     checker: 'removal',
   },
   {
+    name: 'forgets-node-drain',
+    patches: [{ file: 'registrator/agent/desired/override-index', find: 'this.#drainedNodes.add(node)', replace: '' }],
+    faults: ['drainNodes'],
+    checker: 'node-drain',
+  },
+  {
+    name: 'registers-before-node-drain',
+    patches: [{ file: 'registrator/write/reconcile', find: 'input?.isComplete() === false', replace: 'false' }],
+    faults: ['drainNodes', 'killAgents'],
+    checker: 'node-drain',
+  },
+  {
     name: 'holds-uninformed',
     patches: [{ file: 'model/holds/retention', find: '!facts.canReadRecords || ', replace: '' }],
     faults: ['denyReaders', 'deregisterInstances'],

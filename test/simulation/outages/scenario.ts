@@ -8,6 +8,7 @@ import { type Fault, FaultContext } from './faults/context.ts';
 import { FLEET_FAULTS } from './faults/fleet-changes.ts';
 import { KUBERNETES_FAULTS } from './faults/kubernetes.ts';
 import { NETWORK_FAULTS } from './faults/network.ts';
+import { NODE_DRAIN_FAULTS } from './faults/node-drains.ts';
 import { OPERATOR_FAULTS } from './faults/operator.ts';
 import { PROCESS_FAULTS } from './faults/processes.ts';
 import { backUp, STORE_FAULTS } from './faults/store.ts';
@@ -20,6 +21,7 @@ const FAULTS: Record<string, Fault> = {
   ...STORE_FAULTS,
   ...PROCESS_FAULTS,
   ...OPERATOR_FAULTS,
+  ...NODE_DRAIN_FAULTS,
   ...FLEET_FAULTS,
   ...ACCESS_FAULTS,
   ...KUBERNETES_FAULTS,

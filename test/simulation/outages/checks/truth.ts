@@ -13,6 +13,7 @@ import {
   RECONNECT_MS,
   WRITE_RETRY_MS,
 } from './bounds.ts';
+import { NodeDrainCheck } from './node-drains.ts';
 import { Stopwatch } from './stopwatch.ts';
 import type { View } from './view.ts';
 
@@ -21,13 +22,15 @@ const CAUSES = Object.entries({
   unhealthy: ({ instance }) => !instance.isHealthy,
   deregistered: ({ instance }) => instance.isDeregistered,
   drained: ({ instance }) => instance.isDrained,
+  'on a drained node': ({ nodeDrain }) => nodeDrain.isDrained,
   forgotten: ({ instance }) => instance.isForgotten,
   stopped: ({ registrar }) => registrar.agent === 'stopping' || registrar.agent === 'stopped',
   overdue: ({ instance, silent }) => silent.ms >= EXPIRY_MS + (instance.traits.holdMs ?? Number.POSITIVE_INFINITY),
 } satisfies Record<Cause, (truth: InstanceTruth) => boolean>) as [Cause, (truth: InstanceTruth) => boolean][];
 
 /** `overdue` means the instance has been expired for longer than its `hold` attribute allows. */
-type Cause = 'dead' | 'unhealthy' | 'deregistered' | 'drained' | 'forgotten' | 'stopped' | 'overdue';
+type Cause =
+  'dead' | 'unhealthy' | 'deregistered' | 'drained' | 'on a drained node' | 'forgotten' | 'stopped' | 'overdue';
 
 /** A reason that an instance must not be listed. */
 export interface Removal {
@@ -68,6 +71,7 @@ interface PreviousRegistration {
 export class InstanceTruth {
   readonly instance: Instance;
   readonly registrar: Registrar;
+  readonly nodeDrain: NodeDrainCheck;
   readonly removals = new Map<Cause, Removal>();
   /** Runs while there is no reason to delist the instance. */
   readonly usableTimer = new Stopwatch();
@@ -121,6 +125,7 @@ export class InstanceTruth {
   constructor(instance: Instance, registrar: Registrar) {
     this.instance = instance;
     this.registrar = registrar;
+    this.nodeDrain = new NodeDrainCheck(instance);
   }
 
   get mayBeUnmarked(): boolean {
@@ -163,6 +168,7 @@ export class InstanceTruth {
     if (this.#storeUpTimer.update(store.isServing).ms >= EXPIRY_MS) this.#backupMs = Number.POSITIVE_INFINITY;
     if (link !== 'down' && isActive && this.removals.has('forgotten')) instance.isForgotten = false;
     this.isMarkerDelayed = store.lag?.prefix === '/_roster/holds/';
+    this.nodeDrain.update(store);
     this.#observe(store);
     this.#observeMarker(store);
     for (const [cause, applies] of CAUSES) {
@@ -325,6 +331,8 @@ export class InstanceTruth {
     if (this.connectedTimer.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_REMOVAL_MS) return dueMs;
     // Exception: only the agent knows about a failed check or a deregistration.
     if (this.silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;
+    // Exception: readers end a hold for the instance's own override, which `drained` covers.
+    if (cause === 'on a drained node') return undefined;
     if (cause !== 'dead') return dueMs;
     // Exception: an instance with a fixed hold is not probed.
     if (this.instance.traits.holdMs !== undefined) return undefined;
