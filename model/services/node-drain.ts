@@ -3,11 +3,11 @@
  * stored with the other overrides, which every agent may read. Its key has no further slash, so it names no instance.
  */
 import { InvalidRecord } from '../invalid-record.ts';
-import { OVERRIDES_PREFIX, parseOverride, serializeOverride } from './override.ts';
+import { OVERRIDES_PREFIX, type Override, parseOverride } from './override.ts';
 
 /** Followed by the URI-encoded name of a node, of a Kubernetes cluster, or `<cluster>/<node>`. */
 export const NODE_DRAINS_PREFIX = `${OVERRIDES_PREFIX}node:`;
-export const NODE_DRAIN_RECORD = serializeOverride({ state: 'draining' })!;
+export const NODE_DRAIN_RECORD = JSON.stringify({ state: 'draining' } satisfies Override);
 
 export const formatNodeDrainKey = (node: string): string => NODE_DRAINS_PREFIX + encodeURIComponent(node);
 
