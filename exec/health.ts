@@ -1,6 +1,5 @@
 /**
- * Tracks a wrapped command's health. The command is healthy if its checks pass or, without checks, if it is listening
- * on its port.
+ * Tracks a wrapped command's health. The command is healthy while it listens on its port and its checks pass.
  */
 import { networkInterfaces } from 'node:os';
 import type { Check } from '../health-checks/check.ts';
@@ -16,7 +15,7 @@ export type HealthWatch = (signal: AbortSignal, report: (isHealthy: boolean) => 
 
 /** Wraps the checks with a listener that reports whether they are all passing. */
 export function observeChecks(checks: readonly Check[], report: (isHealthy: boolean) => void): Check[] {
-  const passing = new Set<Check>();
+  const passing = new Set(checks.filter(({ initiallyUp }) => initiallyUp));
   return checks.map((check) => ({
     ...check,
     onHealth(health) {
@@ -54,7 +53,7 @@ export function watchLocalHealth(
     }
     if (ip === undefined) return;
     if (definitions.length === 0) report(true);
-    else await runChecks(definitions, { ip, port: port ?? 0 }, { signal, report, log });
+    await runChecks(definitions, { ip, port: port ?? 0 }, { signal, report, log });
   };
 }
 
@@ -68,7 +67,7 @@ async function runChecks(
   address: { ip: string; port: number },
   { signal, report, log }: { signal: AbortSignal; report(isHealthy: boolean): void; log: Logger },
 ): Promise<void> {
-  const [{ makeCheck }, { createGuardedResolver: guardedResolver }, { Heartbeats }, { RunningCheck }] =
+  const [{ makeCommandChecks }, { createGuardedResolver: guardedResolver }, { Heartbeats }, { RunningCheck }] =
     await Promise.all([
       import('../health-checks/definition.ts'),
       import('../health-checks/resolver.ts'),
@@ -76,7 +75,7 @@ async function runChecks(
       import('../health-checks/running-check.ts'),
     ]);
   const context = { resolve: guardedResolver(), heartbeats: new Heartbeats() };
-  const checks = definitions.map((definition) => makeCheck(definition, { name: '', id: '', ...address }, context));
+  const checks = makeCommandChecks(definitions, { name: '', id: '', ...address }, context);
   const running = observeChecks(checks, report).map((check) => {
     const run = new RunningCheck(check, () => {
       if (run.health === 'failing') log.warn({ check: check.probe.text, reason: run.reason }, 'health check failed');

@@ -53,6 +53,11 @@ export class CheckWarning extends Error {
   override name = 'CheckWarning';
 }
 
+/** The probe could not tell whether the service is healthy. The service stays in rotation, as unchecked. */
+export class InconclusiveResult extends CheckWarning {
+  override name = 'InconclusiveResult';
+}
+
 /** A failure reported by the service itself, which needs no additional probe to confirm it. */
 export class ReportedFailure extends Error {
   override name = 'ReportedFailure';

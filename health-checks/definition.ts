@@ -2,6 +2,7 @@
 import { formatEndpoint } from '../model/services/instance.ts';
 import { CHECK_DEFAULTS, type Check, type Probe } from './check.ts';
 import type { Heartbeats } from './heartbeats.ts';
+import { commandPortProbe } from './port-probes.ts';
 import { commandProbe, grpcProbe, httpProbe, tcpProbe } from './probes.ts';
 import type { Resolver } from './resolver.ts';
 import { DEFAULT_STATUS_RANGES, type StatusRanges } from './statuses.ts';
@@ -66,6 +67,17 @@ export function makeCheck(definition: CheckDefinition, target: CheckTarget, cont
   const consulTimeout = command === undefined ? 10_000 : 30_000;
   const times = { ...definition, timeout: timeout ?? (consul ? consulTimeout : undefined) };
   return buildCheck(createProbe(definition, target, context), times);
+}
+
+/** Returns the checks of a command that has begun to listen. Its port is checked even if no definition connects to it. */
+export function makeCommandChecks(
+  definitions: readonly CheckDefinition[],
+  target: CheckTarget,
+  context: CheckContext,
+): Check[] {
+  const checks = definitions.map((definition) => makeCheck(definition, target, context));
+  if (target.port === 0 || definitions.some(({ http, grpc }) => http?.startsWith('/') || grpc)) return checks;
+  return [...checks, buildCheck(commandPortProbe(target), { initial: 'up', grace: 0 })];
 }
 
 /** Builds a check from a probe and a definition's timing and threshold settings. */

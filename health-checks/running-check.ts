@@ -7,6 +7,7 @@ import {
   CheckWarning,
   type Health,
   HealthTracker,
+  InconclusiveResult,
   ReportedFailure,
 } from './check.ts';
 
@@ -36,6 +37,7 @@ export class RunningCheck {
   #probeCount = 0;
   #hasPassed = false;
   #reason = '';
+  #isInconclusive = false;
   #localError: string | undefined;
   #failure: CheckFailure | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -55,7 +57,7 @@ export class RunningCheck {
     this.#resolveInitialResult = resolve;
   });
 
-  /** `onChange` is called whenever `health` changes. */
+  /** `onChange` is called whenever `health` or `isInconclusive` changes. */
   constructor(check: Check, onChange: () => void, { savedState, onNews, onLocalError }: RunningCheckOptions = {}) {
     this.#check = check;
     this.#onChange = onChange;
@@ -79,6 +81,11 @@ export class RunningCheck {
   /** Whether the check is only presumed to be `up`, until its first result. */
   get isUnconfirmed(): boolean {
     return this.#healthTracker.isUnconfirmed;
+  }
+
+  /** Whether the check is `up` only because its last probe had no evidence of a failure. */
+  get isInconclusive(): boolean {
+    return this.#isInconclusive;
   }
 
   /** Why the last probe failed; empty if it passed. */
@@ -143,11 +150,13 @@ export class RunningCheck {
     let reason = '';
     let localError: string | undefined;
     let isReported = false;
+    let isInconclusive = false;
     try {
       await probe.run(timeoutMs, this.#closeController.signal);
     } catch (error) {
       localError = findLocalError(error);
       isReported = error instanceof ReportedFailure;
+      isInconclusive = error instanceof InconclusiveResult;
       if (!(error instanceof CheckWarning))
         reason = error instanceof Error ? error.message || error.name : String(error);
     }
@@ -156,7 +165,7 @@ export class RunningCheck {
     if (this.#closeController.signal.aborted) return;
     if (this.#isProbeStale) return this.#probeSoon();
     this.#localError = localError;
-    if (localError === undefined) this.#recordResult(reason, isReported);
+    if (localError === undefined) this.#recordResult(reason, isReported, isInconclusive);
     else this.#onLocalError?.(localError);
     if (this.#needsRerun) {
       void this.#probe();
@@ -168,8 +177,10 @@ export class RunningCheck {
   }
 
   /** `reason` is empty if the probe passed. */
-  #recordResult(reason: string, isReported: boolean): void {
+  #recordResult(reason: string, isReported: boolean, isInconclusive: boolean): void {
     const { probe, graceMs } = this.#check;
+    const wasInconclusive = this.#isInconclusive;
+    if (reason === '') this.#isInconclusive = isInconclusive;
     if (reason === '') this.#isRechecking = false;
     this.#reason = reason;
     const isServing = this.#hasPassed || (isReported && this.health === 'up');
@@ -178,7 +189,7 @@ export class RunningCheck {
       const check = probe.title ?? probe.text;
       this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };
       this.#onChange();
-    }
+    } else if (this.#isInconclusive !== wasInconclusive) this.#onChange();
     if (++this.#probeCount >= this.#probesNeeded) this.#resolveInitialResult();
   }
 }

@@ -33,6 +33,8 @@ const SAMPLE_SERVICES = {
   webhooks: 2,
 };
 const SAMPLE_ROUTES: Readonly<Record<string, string>> = { gateway: 'shop.localhost/api:strip' };
+/** The sample addresses are fictional, so this check passes without connecting to them. */
+const SAMPLE_CHECK = '{ ttl = "840h", interval = "1h", initial = "up" }';
 const FIRST_PORT = 8001;
 
 /** Returns the service definitions for the host at `index` in {@link SAMPLE_HOSTS}. */
@@ -48,6 +50,7 @@ ip = "${ip}"
 port = ${FIRST_PORT + i}
 tags = ["sample"]
 attrs = { zone = "${zone}" }
+check = ${SAMPLE_CHECK}
 ${routes}${reads}`;
   });
   return entries.join('\n');

@@ -41,7 +41,8 @@ export async function startDemoGrpc(client: Client, { folder, servicesDir }: Wor
   if (packages === undefined) return undefined;
   const greeters = await Promise.all(['greeter-1', 'greeter-2'].map(startGreeter));
   const definitions = greeters.map(
-    ({ name, port }) => `[[service]]\nname = "greeter"\nid = "${name}"\nip = "127.0.0.1"\nport = ${port}\n`,
+    ({ name, port }) =>
+      `[[service]]\nname = "greeter"\nid = "${name}"\nip = "127.0.0.1"\nport = ${port}\ncheck = { tcp = true }\n`,
   );
   await writeFile(join(servicesDir, 'grpc.toml'), definitions.join('\n'));
   const catalog = new Catalog(client, CATALOG_PREFIX, silentLogger);

@@ -80,7 +80,7 @@ export function createExecCommand(context: CliContext): Command {
   addConfigFlags(command, { instance: 'the hostname', group: 'the last prefix' });
   addCheckFlags(command).option(
     '--port <port>',
-    'the command is healthy only once it listens on this TCP port',
+    'the command is healthy only while it listens on this TCP port',
     createIntegerRangeParser(1, 65_535),
   );
   addFallbackFlags(addStoreFlags(command, { redis: false })).option(

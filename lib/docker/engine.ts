@@ -48,6 +48,7 @@ export interface ContainerSummary {
   Names?: string[];
   State?: string;
   Status?: string;
+  Labels?: Record<string, string> | null;
   Ports?: { IP?: string; PrivatePort: number; PublicPort?: number; Type: string }[];
   NetworkSettings?: { Networks?: Record<string, { IPAddress?: string; GlobalIPv6Address?: string }> };
 }
@@ -61,6 +62,8 @@ export interface PortBinding {
 export interface ContainerInspect {
   Id: string;
   Name: string;
+  /** RFC 3339. */
+  Created?: string;
   /** The command, including the entrypoint. */
   Path?: string;
   Args?: string[] | null;
@@ -73,6 +76,7 @@ export interface ContainerInspect {
     Paused?: boolean;
     Restarting?: boolean;
     ExitCode?: number;
+    Pid?: number;
     StartedAt?: string;
     /** `Log` holds the most recent HEALTHCHECK results, newest last. */
     Health?: { Status?: string; Log?: { End?: string; Output?: string }[] | null } | null;

@@ -34,6 +34,13 @@ export const STATE_LABELS: Readonly<Record<InstanceState, string>> = {
   held: 'held',
 };
 
+/** Whether the instance is in use although no health check confirms that it works. */
+export const isUnchecked = ({ state, instance }: Pick<InstanceStatus, 'state' | 'instance'>): boolean =>
+  state === 'up' && instance?.unchecked === true;
+
+export const formatState = (status: Pick<InstanceStatus, 'state' | 'instance'>): string =>
+  isUnchecked(status) ? 'unchecked' : STATE_LABELS[status.state];
+
 /** A reader's report that it is still serving an expired instance. */
 export interface InstanceHold {
   readonly node: string;

@@ -2,7 +2,13 @@
 
 import { compareNames, groupBy } from '../grouping.ts';
 import { isFormerId } from '../services/former-id.ts';
-import { buildInstanceStatus, type InstanceHold, type InstanceState, type InstanceStatus } from './instance-status.ts';
+import {
+  buildInstanceStatus,
+  type InstanceHold,
+  type InstanceState,
+  type InstanceStatus,
+  isUnchecked,
+} from './instance-status.ts';
 import type { InstancePart } from './records.ts';
 
 /** Instances lost with an unreachable node. Only their count is known. */
@@ -74,6 +80,15 @@ const STATE_PHRASES: readonly (readonly [InstanceState, string])[] = [
   ['draining', 'draining'],
   ['maintenance', 'in maintenance'],
 ];
+
+/** Like {@link summarizeService}, but never calls unchecked instances healthy. */
+export function describeService(service: ServiceStatus): string {
+  const summary = summarizeService(service);
+  const count = service.instances.filter(isUnchecked).length;
+  if (count === 0) return summary;
+  if (summary !== 'healthy') return `${summary}, ${count} unchecked`;
+  return count === service.total ? 'unchecked' : `${count} unchecked`;
+}
 
 /** Returns `healthy`, or a summary such as `1 unhealthy, 2 in maintenance`. */
 export function summarizeService({ instances: listed, total }: ServiceStatus): string {

@@ -53,6 +53,8 @@ export interface Instance {
   readonly routes?: readonly string[] | undefined;
   /** The Docker or Podman ID of its container, if it runs in one. */
   readonly container?: string | undefined;
+  /** Set if no health check confirms the state, because the instance has none or its agent cannot reach it. */
+  readonly unchecked?: true | undefined;
   /** Present if the node has node-level checks. */
   readonly host?: HostHealth | undefined;
   /** Present if the instance was registered in Consul's format. */
@@ -89,7 +91,7 @@ export function toDocument(definition: InstanceDefinition): object {
   const weight = state === 'up' ? parseWeightAttribute(attrs) : 0;
   const routes = definition.routes?.length ? definition.routes : undefined;
   const fields = { name, id, ip, port, protocol, state, weight, tags, attrs, addresses, origin, host, node, consul };
-  return { ...fields, routes, container: definition.container };
+  return { ...fields, routes, container: definition.container, unchecked: definition.unchecked };
 }
 
 /** Ignores unknown fields, which newer agents and other writers may add. */
@@ -133,6 +135,7 @@ function parseInstanceFields(
     // Other writers may use these fields for something else, which must not invalidate the instance.
     ...(isStringList(routes) && { routes }),
     ...(isString(container) && { container }),
+    ...(fields.unchecked === true && { unchecked: true }),
   };
 }
 

@@ -20,6 +20,7 @@ import { EtcdRegistry, type StoreClient } from '../write/registries/etcd-registr
 import type { Registry } from '../write/registries/registry.ts';
 import { flush, type Writer, type WriteStatus, type WriteTarget } from '../write/writer.ts';
 import { AGENT_DEFAULTS, type AgentOptions, findOwnAddress } from './agent-options.ts';
+import { createRegistrationLookup, retryLookup } from './find-registered.ts';
 import { createUsableFinder } from './find-usable.ts';
 import { collectReads, ReportSource } from './reports.ts';
 import { countByName, gatherServices, type ServiceCollector } from './service-collector.ts';
@@ -127,7 +128,10 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
     sources.push(
       new UnsavedRegistrations({ registrations: options.api.registrations, registry, leases: inheritedLeases, root }),
     );
-  const collector = gatherServices({ ...options, sources }, log, () => onChange(), findUsable);
+  const isRegistered = retryLookup(createRegistrationLookup(registry, layouts), ({ message: reason }) =>
+    log.warn({ reason }, 'cannot read the service names of Compose projects from the store; retrying'),
+  );
+  const collector = gatherServices({ ...options, sources }, log, () => onChange(), findUsable, isRegistered);
   const { state } = collector;
   const omitDenied = (services: ReadonlyMap<string, AgentService>): ReadonlyMap<string, AgentService> => {
     const { denials } = writer.status;

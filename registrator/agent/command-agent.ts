@@ -9,7 +9,7 @@ import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Updater } from '../../exec/config/updater.ts';
 import { findListeningHost, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from '../../exec/health.ts';
 import { type CommandRegistration, Supervisor } from '../../exec/supervisor.ts';
-import { type CheckDefinition, makeCheck } from '../../health-checks/definition.ts';
+import { type CheckDefinition, makeCommandChecks } from '../../health-checks/definition.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
@@ -188,9 +188,10 @@ class CommandSource implements Source {
    */
   register(ip: string, report: (isHealthy: boolean) => void): void {
     const [service, context] = [this.#service, this.#context];
-    if (service !== undefined && context !== undefined && this.#checks.length > 0) {
-      const checks = this.#checks.map((check) => makeCheck(check, { ...service, ip }, context.checks));
+    if (service !== undefined && context !== undefined) {
+      const checks = makeCommandChecks(this.#checks, { ...service, ip }, context.checks);
       this.#service = { ...service, checks: observeChecks(checks, report) };
+      if (this.#checks.length === 0 && ip !== this.#checkTarget?.ip) report(true);
     } else report(true);
     this.#checkTarget = service && { ip, report };
     this.#set('up');

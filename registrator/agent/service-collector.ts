@@ -11,13 +11,16 @@ import { hostNetwork } from '../address/host-network.ts';
 import type { SourceContext } from '../definitions/source-context.ts';
 import { FlapDamper, type UsableInstanceFinder } from '../health/flap-damper.ts';
 import { HealthMonitor } from '../health/monitor.ts';
+import { ReplacementGuard } from '../health/replacements.ts';
 import { WithdrawalGuard } from '../health/withdrawal-guard.ts';
 import { InvalidRouteLogger } from '../service/invalid-routes.ts';
 import { sanitizeText } from '../service/sanitize-text.ts';
 import type { AgentService } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import { createApiSources } from '../sources/api/sources.ts';
-import { DockerSource } from '../sources/docker/source.ts';
+import type { RegistrationLookup } from '../sources/docker/compose.ts';
+import { ProjectNames } from '../sources/docker/project-names.ts';
+import { DockerSource, type ProjectOptions } from '../sources/docker/source.ts';
 import { SwarmSource } from '../sources/docker/swarm-source.ts';
 import { FileSource } from '../sources/files/source.ts';
 import type { Source } from '../sources/source.ts';
@@ -32,6 +35,7 @@ import { DesiredState } from './desired/desired.ts';
 import { NameWarnings } from './name-warnings.ts';
 import { AgentStatePersister } from './state/agent-memory.ts';
 import { persistAddress } from './state/saved-address.ts';
+import { loadNames, saveNames } from './state/saved-names.ts';
 import { StateFile } from './state/state-file.ts';
 
 /** The running sources and the health checks of their services. */
@@ -61,7 +65,9 @@ export function gatherServices(
   log: Logger,
   onChange: () => void,
   findUsable?: UsableInstanceFinder,
+  isRegistered: RegistrationLookup = async () => false,
 ): ServiceCollector {
+  const projects = options.docker === undefined ? undefined : openProjects(options.stateDir, isRegistered, log);
   const { withdrawPercentMax: percent = 100, stateDir, ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
   const guard = percent < 100 ? new WithdrawalGuard(percent, log, () => memory?.noteChange()) : undefined;
   const damper = findUsable && new FlapDamper(findUsable, onChange, log);
@@ -75,12 +81,16 @@ export function gatherServices(
     stateFile && new AgentStatePersister(stateFile, ttlSeconds * 1_000, { state, guard });
   const saveAddress =
     stateDir === undefined ? undefined : persistAddress(stateDir, options.address ?? HOST_RULES, hostNetwork);
-  const monitor = new HealthMonitor((...report) => state.set(...report), log, memory);
+  const monitor: HealthMonitor = new HealthMonitor((...report) => replacements.report(...report), log, memory);
+  const replacements = new ReplacementGuard(
+    (...report) => monitor.set(...report),
+    (...report) => state.set(...report),
+  );
   // The application has usually been restarted in the meantime, so the last result may describe the previous process.
   state.onResume = (isResumed) => monitor.recheck(isResumed);
   const heartbeats = new Heartbeats();
   const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? resolveAnyAddress : createGuardedResolver() };
-  const sources = createSources(options, checks, log);
+  const sources = createSources(options, checks, projects, log);
   const names = new NameWarnings(log);
   const invalidRoutes = new InvalidRouteLogger(log);
   // Later stages detect unchanged services by object identity.
@@ -104,7 +114,7 @@ export function gatherServices(
         const set: Sink['set'] = (group, services, complete) => {
           names.check(services);
           invalidRoutes.check(services);
-          monitor.set(group, services.map(withNode), complete);
+          replacements.set(group, services.map(withNode), complete);
         };
         source.start({ set, setHostChecks: (found) => state.setHostChecks(found), ready: () => resolve() }, context);
       }),
@@ -144,7 +154,7 @@ export function gatherServices(
       [
         ...findRemovedAddressProblems(state),
         ...findLostState(),
-        ...[monitor, ...sources].flatMap(({ problems = [] }) => problems),
+        ...[monitor, replacements, ...sources].flatMap(({ problems = [] }) => problems),
       ].map(({ subject, reason, services, route }) => ({
         subject: sanitizeText(subject),
         reason: sanitizeText(reason),
@@ -169,7 +179,28 @@ function findRemovedAddressProblems(state: DesiredState): ReportedProblem[] {
   });
 }
 
-function createSources(options: AgentOptions, checks: CheckContext, log: Logger): Source[] {
+function openProjects(stateDir: string | undefined, isRegistered: RegistrationLookup, log: Logger): ProjectOptions {
+  const { entries, isUpgrade } = loadNames(stateDir);
+  // The file's presence shows that an upgrade is complete.
+  let canSave = !isUpgrade;
+  const save = (): void => {
+    if (canSave && stateDir !== undefined) saveNames(stateDir, names.entries, log);
+  };
+  const names = new ProjectNames(entries, save);
+  save();
+  const onNamed = (): void => {
+    canSave = true;
+    if (isUpgrade) save();
+  };
+  return { names, isRegistered: isUpgrade ? async () => true : isRegistered, onNamed };
+}
+
+function createSources(
+  options: AgentOptions,
+  checks: CheckContext,
+  projects: ProjectOptions | undefined,
+  log: Logger,
+): Source[] {
   const { hostname, files, docker, tags = [], ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
   const sources: Source[] = [...(options.sources ?? [])];
   const { registrations, hostChecks, files: consul } = options.api ?? createApiSources(undefined, false);
@@ -187,7 +218,7 @@ function createSources(options: AgentOptions, checks: CheckContext, log: Logger)
     const engine = parseEngineAddress(docker, options.dockerTls);
     sources.push(
       new DockerSource(
-        { ...resolveContainerOptions(options), engine, checks, resyncMs, crashGraceMs: crashHoldsMs },
+        { ...resolveContainerOptions(options), engine, checks, projects, resyncMs, crashGraceMs: crashHoldsMs },
         log,
       ),
     );

@@ -27,6 +27,7 @@ import { parseTaggedRules } from '../address/tagged.ts';
 import { type StopPolicy, startAgent } from '../agent/agent.ts';
 import type { AgentOptions } from '../agent/agent-options.ts';
 import { DrainMonitor } from '../agent/drain-monitor.ts';
+import { createRegistrationLookup } from '../agent/find-registered.ts';
 import { OverrideWatch, readOverrides } from '../agent/overrides.ts';
 import { gatherServices } from '../agent/service-collector.ts';
 import { SUFFIX_POLICIES, type SuffixPolicy } from '../definitions/labels/naming.ts';
@@ -266,7 +267,10 @@ async function runDryRun(
   signal: AbortSignal,
 ): Promise<number> {
   const { layouts = [], hostname, docker, scansAll } = options;
-  const collector = gatherServices(options, log, () => {});
+  const lookup = createRegistrationLookup(registry, layouts);
+  // The comparison below reports an unreachable store.
+  const isRegistered: typeof lookup = (...query) => lookup(...query).catch(() => false);
+  const collector = gatherServices(options, log, () => {}, undefined, isRegistered);
   let services: readonly AgentService[];
   try {
     await Promise.race([collector.ready, waitForAbort(signal)]);

@@ -1,5 +1,6 @@
 /** `roster registrator explain NAME`: inspects a container or Kubernetes Service once and applies the agent's flags to it. */
 
+import type { Client } from '../../client/etcd/client.ts';
 import { withEtcdctlVariables } from '../../client/flags/connection.ts';
 import { selectJoinFile } from '../../client/flags/join-file.ts';
 import { createMemberFallback, openStore, resolveStoreSettings } from '../../client/flags/store-flags.ts';
@@ -12,13 +13,19 @@ import { DockerEngine, EngineError, parseEngineAddress } from '../../lib/docker/
 import type { Environment } from '../../lib/flags/environment.ts';
 import { silentLogger } from '../../lib/log/log.ts';
 import { hostAddresses } from '../address/host.ts';
-import { resolveContainerOptions } from '../agent/agent-options.ts';
+import { type AgentOptions, resolveContainerOptions } from '../agent/agent-options.ts';
+import { createRegistrationLookup } from '../agent/find-registered.ts';
+import { loadNames } from '../agent/state/saved-names.ts';
 import { explainContainer } from '../explain/container.ts';
-import { fetchLiveStates } from '../explain/live-states.ts';
+import { fetchLiveStates, type LiveStates } from '../explain/live-states.ts';
+import { fullName } from '../service/service.ts';
 import { isInContainerNetwork } from '../sources/docker/agent-container.ts';
+import { evaluateInProject, nameRunningProjects, type RunningContainers } from '../sources/docker/compose.ts';
 import { findNetworkPeer } from '../sources/docker/ports.ts';
+import { ProjectNames } from '../sources/docker/project-names.ts';
 import { createScriptProbe } from '../sources/docker/script.ts';
 import { deriveContainerState, evaluateContainer, getContainerName } from '../sources/docker/services.ts';
+import { EtcdRegistry } from '../write/registries/etcd-registry.ts';
 import { describeStoreError } from '../write/store-errors.ts';
 import { openKubernetes } from './flags/kubernetes-flags.ts';
 import { type AgentFlags, buildAgentOptions, identifyAgent } from './run-agent.ts';
@@ -39,10 +46,7 @@ async function explainKubernetes(
 ): Promise<number> {
   const options = buildAgentOptions(flags, env, context);
   const cluster = await openKubernetes(flags, options, env, silentLogger);
-  const hasStore = withEtcdctlVariables(flags, env).endpoints !== undefined || selectJoinFile(flags, env) !== undefined;
-  const settings = hasStore ? resolveStoreSettings(flags, env, silentLogger, identifyAgent(flags, options)) : undefined;
-  const fallback = settings && createMemberFallback(settings, flags, silentLogger, { isShortRun: true });
-  const client = settings && openStore(settings, 'registrator', fallback);
+  const client = openConfiguredStore(flags, options, env);
   try {
     const live = flags.listen && (await fetchLiveStates(flags.listen));
     const store = client && { client, layouts: options.layouts ?? [] };
@@ -55,6 +59,40 @@ async function explainKubernetes(
     client?.close();
     cluster.close();
   }
+}
+
+function openConfiguredStore(flags: AgentFlags, options: AgentOptions, env: Environment): Client | undefined {
+  const hasStore = withEtcdctlVariables(flags, env).endpoints !== undefined || selectJoinFile(flags, env) !== undefined;
+  const settings = hasStore ? resolveStoreSettings(flags, env, silentLogger, identifyAgent(flags, options)) : undefined;
+  const fallback = settings && createMemberFallback(settings, flags, silentLogger, { isShortRun: true });
+  return settings && openStore(settings, 'registrator', fallback);
+}
+
+/** Returns the names that the running agent has given to Compose projects, as far as the flags lead to them. */
+async function readProjectNames(
+  running: RunningContainers,
+  live: LiveStates | undefined,
+  { flags, options, env }: { flags: AgentFlags; options: AgentOptions; env: Environment },
+  signal: AbortSignal,
+): Promise<ProjectNames> {
+  const { entries, isUpgrade } = loadNames(flags.stateDir);
+  const names = new ProjectNames(entries);
+  let client: Client | undefined;
+  let canReadStore = true;
+  await nameRunningProjects(running, names, async (services) => {
+    if (isUpgrade) return true;
+    if (live !== undefined) return services.some((service) => live.has(fullName(service)));
+    try {
+      client ??= canReadStore ? openConfiguredStore(flags, options, env) : undefined;
+      if (client === undefined || !canReadStore) return false;
+      return await createRegistrationLookup(new EtcdRegistry(client), options.layouts ?? [])(services, signal);
+    } catch {
+      // Explaining a container does not require a store.
+      canReadStore = false;
+      return false;
+    }
+  }).finally(() => client?.close());
+  return names;
 }
 
 function print(text: string, { write }: CliContext): void {
@@ -81,11 +119,24 @@ async function explainDocker(
     const peer = peerId === undefined ? undefined : await engine.inspect(peerId, signal);
     const state = deriveContainerState(container);
     const checks = { heartbeats: new Heartbeats(), resolve: createGuardedResolver() };
-    const facts = { container, state: state ?? 'up', peer, checks, script: createScriptProbe(engine, container.Id) };
-    const isAgentIsolated = isInContainerNetwork(hostAddresses(), await engine.list(signal));
-    const description = evaluateContainer({ ...facts, isAgentIsolated }, resolveContainerOptions(options));
+    const summaries = await engine.list(signal);
+    const isAgentIsolated = isInContainerNetwork(hostAddresses(), summaries);
+    const shared = { state: state ?? 'up', checks, script: createScriptProbe(engine, container.Id), isAgentIsolated };
+    const createEvaluator: RunningContainers['createEvaluator'] = (container, peer) => (defaultName) =>
+      evaluateContainer({ ...shared, container, peer, defaultName }, resolveContainerOptions(options));
     const live = flags.listen === undefined ? undefined : await fetchLiveStates(flags.listen);
-    const explained = { name: getContainerName(container), node: options.hostname, state, account: description, live };
+    const running = { summaries, inspect: (which: string) => engine.inspect(which, signal), createEvaluator };
+    const names = await readProjectNames(running, live, { flags, options, env }, signal);
+    const { report: description, project } = evaluateInProject(container, createEvaluator(container, peer), names);
+    const explained = {
+      name: getContainerName(container),
+      node: options.hostname,
+      state,
+      account: description,
+      live,
+      labels: container.Config.Labels ?? {},
+      project: project && { ...project, owner: names.findOwner(project.claim.image) },
+    };
     print(explainContainer(explained, options.layouts ?? []), context);
     return state !== undefined && description.ports.some(({ services }) => services.length > 0) ? 0 : 1;
   } catch (error) {

@@ -133,8 +133,9 @@ export class HealthMonitor {
     const fields = { name: service.name, id: service.id, check: check.probe.text };
     const saved = id === undefined ? undefined : this.#stateStore?.take(id);
     const onChange = (): void => {
-      if (running.health === 'up') this.#log.info(fields, 'health check passed');
-      else this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
+      if (running.health !== 'up') this.#log.warn({ ...fields, reason: running.reason }, 'health check failed');
+      else if (running.isInconclusive) this.#log.warn(fields, 'cannot reach the instance; registering it as unchecked');
+      else this.#log.info(fields, 'health check passed');
       this.#reportChanges(name, new Set([running]));
       check.onHealth?.(running.health);
     };
@@ -181,6 +182,7 @@ function withHealth(service: AgentService, checks: readonly RunningCheck[]): Age
   const healths = checks.map(({ health, isUnconfirmed }) => (isUnconfirmed ? 'starting' : health));
   const state: Health = (['failing', 'starting'] as const).find((bad) => healths.includes(bad)) ?? 'up';
   const failures = checks.flatMap(({ failure }) => failure ?? []);
+  if (state === 'up' && checks.every(({ isInconclusive }) => isInconclusive)) return { ...service, unchecked: true };
   return failures.length === 0 ? { ...service, state } : { ...service, state, failures };
 }
 
@@ -195,8 +197,9 @@ function createGroup(): Group {
   };
 }
 
-function toInstanceKey({ name, id, ip, port }: AgentService): string {
-  return JSON.stringify([name, id, ip, port]);
+/** Renaming a container changes the ID of its instances, but not their health. */
+function toInstanceKey({ name, id, container, ip, port }: AgentService): string {
+  return JSON.stringify([name, container ?? id, ip, port]);
 }
 
 function toCheckKey({ name, id }: AgentService, check: Check): string {

@@ -167,7 +167,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
       .waitFor();
     await row.getByRole('button', { name: 'Resume…' }).click();
     await dialogButton('Resume').click();
-    await row.getByText('Healthy', { exact: true }).waitFor();
+    await row.getByText('Unchecked', { exact: true }).waitFor();
   });
 
   it('shows the ID and tags of each instance', async () => {
@@ -192,7 +192,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     });
     await row.getByRole('button', { name: 'Resume…' }).click();
     await dialogButton('Resume').click();
-    await row.getByText('Healthy', { exact: true }).waitFor();
+    await row.getByText('Unchecked', { exact: true }).waitFor();
     expect(JSON.parse(await get('/catalog/shop/host-7:shop:80'))).toMatchObject({ state: 'up', weight: 4 });
   });
 
@@ -209,7 +209,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     const table = () => page.getByRole('table').textContent();
     await expect
       .poll(table)
-      .toMatch(/host-8.*Healthy.*unknown field "reason".*host-9.*Invalid.*ip must be an IP address/);
+      .toMatch(/host-8.*Unchecked.*unknown field "reason".*host-9.*Invalid.*ip must be an IP address/);
     await open('overview');
     await page.getByText('Invalid override: unknown field "reason"').waitFor();
     for (const key of Object.keys(records)) await fetch(url(key), { method: 'DELETE' });
@@ -373,7 +373,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await button('Edit weight on host-9, currently 4').waitFor();
     engine.destroy('old');
     engine.start('new', { Name: '/web-1' });
-    await row.getByText('Healthy', { exact: true }).waitFor();
+    await row.getByText('Unchecked', { exact: true }).waitFor();
     expect(await get('/_roster/overrides/web/host-9:web-1:80')).toBe('{"weight":4}');
   });
 });

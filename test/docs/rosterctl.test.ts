@@ -26,7 +26,7 @@ roster registrator --log-level warn --no-docker --files services.d --hostname ap
 roster registrator --log-level warn --no-docker --files services.d --hostname app-1 --ip 10.0.0.1 &
 rosterctl service wait web --healthy 2 > /dev/null`,
           expectedOutput:
-            /^SERVICE .*\nweb +2\/2 +healthy\nDraining app-2:web:8080.\nID .*\napp-1:web:8080 .* healthy.*\napp-2:web:8080 .* draining .*kernel upgrade\n$/,
+            /^SERVICE .*\nweb +2\/2 +unchecked\nDraining app-2:web:8080.\nID .*\napp-1:web:8080 .* unchecked.*\napp-2:web:8080 .* draining .*kernel upgrade\n$/,
         },
         'rosterctl put /app/port 9090': {
           expectedOutput:

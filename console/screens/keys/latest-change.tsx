@@ -1,7 +1,7 @@
 /** Shows the effects of a key's latest change, with an undo button. */
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { parseTime } from '../../../model/fleet/instance-status.ts';
+import { isUnchecked, parseTime } from '../../../model/fleet/instance-status.ts';
 import { Icon } from '../../components/icon.tsx';
 import { Trail, type TrailStep } from '../../components/trail.tsx';
 import { findCause } from '../../fleet/causes.ts';
@@ -93,9 +93,13 @@ function buildFileSteps({ failed, written }: Effects): TrailStep[] {
 }
 
 /** Omits a service that is unhealthy for an unrelated reason. */
-function buildServiceSteps({ name, healthy, total }: FleetService, { revision }: RecordedChange): TrailStep[] {
+function buildServiceSteps(
+  { name, healthy, total, instances }: FleetService,
+  { revision }: RecordedChange,
+): TrailStep[] {
   const detail = t('{n} of {all}', { n: healthy, all: total });
-  if (healthy === total && healthy > 0) return [{ title: t('{name} is healthy', { name }), detail }];
+  const title = instances.some(isUnchecked) ? t('{name} is unchecked', { name }) : t('{name} is healthy', { name });
+  if (healthy === total && healthy > 0) return [{ title, detail }];
   const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);
   const isCause = problem !== undefined && findCause(problem)?.change.revision === revision;
   return isCause ? [{ title: problem.title, detail, state: 'bad' }] : [];

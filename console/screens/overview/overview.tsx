@@ -1,6 +1,7 @@
 /** The landing screen: current problems, the topology from services to proxies, and recent user activity. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { isUnchecked } from '../../../model/fleet/instance-status.ts';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { coverageWarning, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
 import { files } from '../../fleet/files.ts';
@@ -91,6 +92,7 @@ function describeHealth(): string {
   if (isLoading.value) return t('Loading…');
   if (services.value.length === 0 && files.value.length === 0) return t('Cluster healthy');
   const idle = services.value.filter(({ healthy }) => healthy === 0).length;
-  if (idle === 0) return t('All services healthy');
+  const hasUnchecked = services.value.some(({ instances }) => instances.some(isUnchecked));
+  if (idle === 0) return hasUnchecked ? t('All services available') : t('All services healthy');
   return pluralize(idle, '{n} service has no instance in use', '{n} services have no instance in use');
 }

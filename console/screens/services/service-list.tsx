@@ -2,6 +2,7 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo } from 'preact/hooks';
+import { isUnchecked } from '../../../model/fleet/instance-status.ts';
 import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { Ticks } from '../../components/ticks.tsx';
@@ -65,41 +66,61 @@ function GroupedServices({ all, selected }: ListProps): JSX.Element {
         {...{ all, selected }}
       />
       <Group title={t('Healthy, with differences')} entries={unlike.filter(isHealthy)} {...{ all, selected }} />
-      {alike.length === 0 ? null : (
-        <section class="part">
-          <h2>
-            {t('Healthy')}{' '}
-            <small>
-              {[pluralize(alike.length, '{n} service', '{n} services'), ...listCommonTraits(alike)].join(t(', '))}
-            </small>
-          </h2>
-          <IncrementalList
-            all={alike}
-            size={NAMES_PER_BATCH}
-            renderChunk={(entries, at) => (
-              <ul class="healthy" key={at}>
-                {entries.map(({ name, instances }) => (
-                  <li key={name} class={name === selected ? 'on' : undefined}>
-                    <a
-                      class="clip"
-                      href={buildHref('services', fromText(name))}
-                      aria-current={name === selected ? 'true' : undefined}
-                      title={name}
-                    >
-                      {name}
-                    </a>
-                    <span class="state good">
-                      {formatNumber(instances.length)}
-                      <Icon shape="check" />
-                    </span>
-                  </li>
-                ))}
-              </ul>
-            )}
-          />
-        </section>
-      )}
+      <CompactGroup
+        title={t('Healthy')}
+        alike={alike.filter((service) => !hasUnchecked(service))}
+        selected={selected}
+      />
+      <CompactGroup title={t('Unchecked')} alike={alike.filter(hasUnchecked)} selected={selected} />
     </>
+  );
+}
+
+const hasUnchecked = ({ instances }: FleetService): boolean => instances.some(isUnchecked);
+
+function CompactGroup({
+  title,
+  alike,
+  selected,
+}: {
+  title: string;
+  alike: readonly FleetService[];
+  selected: string | undefined;
+}): JSX.Element | null {
+  if (alike.length === 0) return null;
+  return (
+    <section class="part">
+      <h2>
+        {title}{' '}
+        <small>
+          {[pluralize(alike.length, '{n} service', '{n} services'), ...listCommonTraits(alike)].join(t(', '))}
+        </small>
+      </h2>
+      <IncrementalList
+        all={alike}
+        size={NAMES_PER_BATCH}
+        renderChunk={(entries, at) => (
+          <ul class="healthy" key={at}>
+            {entries.map(({ name, instances }) => (
+              <li key={name} class={name === selected ? 'on' : undefined}>
+                <a
+                  class="clip"
+                  href={buildHref('services', fromText(name))}
+                  aria-current={name === selected ? 'true' : undefined}
+                  title={name}
+                >
+                  {name}
+                </a>
+                <span class={instances.some(isUnchecked) ? 'state' : 'state good'}>
+                  {formatNumber(instances.length)}
+                  <Icon shape="check" />
+                </span>
+              </li>
+            ))}
+          </ul>
+        )}
+      />
+    </section>
   );
 }
 

@@ -1,6 +1,7 @@
 /** Service detail pane: problems and suggested fixes, instances, and dependencies. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { isUnchecked } from '../../../model/fleet/instance-status.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CopyAs } from '../../components/copy-as.tsx';
 import { WriteError } from '../../components/error-message.tsx';
@@ -106,7 +107,7 @@ function ServiceStatus({ name, service, onAsk }: ServiceStatusProps): JSX.Elemen
     <>
       <h1 class="title named">{name}</h1>
       <p class="say">
-        {describeAvailability(name, instances.length, up)}
+        {describeAvailability(name, instances.length, up, instances.some(isUnchecked))}
         {outlier === undefined ? null : ` ${toPlainText(describeOutlier(outlier, overrideAuthors.value))}${t('.')}`}
       </p>
       {note === '' ? null : <p class="warn">{note}</p>}
@@ -115,9 +116,9 @@ function ServiceStatus({ name, service, onAsk }: ServiceStatusProps): JSX.Elemen
   );
 }
 
-function describeAvailability(name: string, all: number, up: number): string {
+function describeAvailability(name: string, all: number, up: number, hasUnchecked: boolean): string {
   if (all === 0) return explainUnknownServices(name) ?? t('No instances are registered.');
-  if (up < all)
+  if (up < all || hasUnchecked)
     return t('{up} of {instances} available.', { up, instances: pluralize(all, '{n} instance', '{n} instances') });
   return all === 1 ? t('The only instance is healthy.') : t('All {n} instances are healthy.', { n: all });
 }

@@ -1,12 +1,13 @@
 import type { JSX } from 'preact';
-import type { InstanceState } from '../../../model/fleet/instance-status.ts';
+import { type InstanceState, isUnchecked } from '../../../model/fleet/instance-status.ts';
 import { Icon, type Shape } from '../../components/icon.tsx';
 import { type FleetInstance, isFlapping } from '../../fleet/services.ts';
 import { t } from '../../text/text.ts';
 
 /** These labels are passed to `t`, which looks up translations by value. */
-const STATE_BADGES: Readonly<Record<InstanceState | 'flapping', readonly [Shape, string, string]>> = {
+const STATE_BADGES: Readonly<Record<InstanceState | 'flapping' | 'unchecked', readonly [Shape, string, string]>> = {
   up: ['check', 'Healthy', 'good'],
+  unchecked: ['check', 'Unchecked', ''],
   expired: ['fail', 'Expired', 'bad'],
   held: ['behind', 'Held', 'warn'],
   failing: ['fail', 'Unhealthy', 'bad'],
@@ -18,7 +19,8 @@ const STATE_BADGES: Readonly<Record<InstanceState | 'flapping', readonly [Shape,
 };
 
 export function StateBadge({ instance }: { instance: FleetInstance }): JSX.Element {
-  const state = instance.state === 'up' && isFlapping(instance) ? 'flapping' : instance.state;
+  const steadyState = isUnchecked(instance) ? 'unchecked' : instance.state;
+  const state = instance.state === 'up' && isFlapping(instance) ? 'flapping' : steadyState;
   const [shape, label, color] = STATE_BADGES[state];
   return (
     <span

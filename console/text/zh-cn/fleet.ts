@@ -75,6 +75,7 @@ export const fleet: Readonly<Record<string, string>> = {
   '. The version from {before} is still active': '，当前仍使用 {before} 的版本',
   '{n} more problems': '另有 {n} 个问题',
   'Cluster healthy': '集群健康',
+  'All services available': '所有服务均可用',
   'All services healthy': '所有服务均健康',
   'View cluster': '查看集群',
   'View {name}': '查看 {name}',

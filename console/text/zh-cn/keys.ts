@@ -88,6 +88,7 @@ export const keys: Readonly<Record<string, string>> = {
   '{hosts}: {reason}': '{hosts}：{reason}',
   'Reload sent to {programs}, not confirmed': '已向 {programs} 发送重新加载请求，尚未确认',
   '{programs} reloaded': '{programs} 已重新加载',
+  '{name} is unchecked': '{name} 未检查',
   '{name} is healthy': '{name} 健康',
   'trailing newline': '以换行结尾',
   'no trailing newline': '结尾没有换行',

@@ -17,6 +17,7 @@ export const services: Readonly<Record<string, string>> = {
   'Service prefixes': '服务前缀',
   'Needs attention': '需要关注',
   Healthy: '健康',
+  Unchecked: '未检查',
   Results: '搜索结果',
   'each in at least {n} zones': '均至少跨 {n} 个可用区',
   'weight {n}': '权重 {n}',

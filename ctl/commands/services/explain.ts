@@ -1,7 +1,7 @@
 /** The `service explain` command: shows why each instance is or is not in use, and whether the rendered files match. */
 import { shell } from '../../../core/util/shell-words.ts';
-import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
-import { summarizeService } from '../../../model/fleet/service-status.ts';
+import { formatState, type InstanceStatus, isUnchecked } from '../../../model/fleet/instance-status.ts';
+import { describeService } from '../../../model/fleet/service-status.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
@@ -42,9 +42,9 @@ export async function explainService(
     context.print(JSON.stringify({ ...serviceToJson(service), instances, files }));
     return;
   }
-  const summary = summarizeService(service);
+  const summary = describeService(service);
   const lines = [
-    `${name}: ${service.healthy}/${service.total} healthy${summary === 'healthy' ? '' : `, ${summary}`}`,
+    `${name}: ${service.healthy}/${service.total} ${service.instances.some(isUnchecked) ? 'available' : 'healthy'}${summary === 'healthy' ? '' : `, ${summary}`}`,
     '',
     ...explained.flatMap(({ instance, reasons }) => [
       describeTrafficStatus(instance, files),
@@ -60,14 +60,12 @@ export async function explainService(
   for (const line of lines) printText(context, line);
 }
 
-function describeTrafficStatus(
-  { id, state, isInUse, heldBy }: InstanceStatus,
-  files: readonly RenderedFileStatus[],
-): string {
+function describeTrafficStatus(status: InstanceStatus, files: readonly RenderedFileStatus[]): string {
+  const { id, isInUse, heldBy } = status;
   const listing = isInUse ? [] : files.filter(({ unusable }) => unusable?.includes(id));
-  if (listing.length > 0) return `${id}: in use by ${summarizeFiles(listing)} (${STATE_LABELS[state]})`;
+  if (listing.length > 0) return `${id}: in use by ${summarizeFiles(listing)} (${formatState(status)})`;
   const use = heldBy.length > 0 ? `in use on ${formatNameList(heldBy)}` : isInUse ? 'in use' : 'not in use';
-  return `${id}: ${use} (${STATE_LABELS[state]})`;
+  return `${id}: ${use} (${formatState(status)})`;
 }
 
 function listReasons(status: InstanceStatus, unreachable: ReadonlySet<string>): string[] {

@@ -1,7 +1,8 @@
 /** The `service list` and `service get` commands. */
-import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
+import { formatState, type InstanceStatus, isUnchecked, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import {
   buildServiceStatus,
+  describeService,
   type LostInstances,
   type ServiceStatus,
   summarizeService,
@@ -28,7 +29,7 @@ export interface ShowFlags extends PrefixFlags {
 const SERVICE_COLUMNS: readonly Column<ServiceStatus>[] = [
   { title: 'SERVICE', cell: ({ name }) => name },
   { title: 'HEALTHY', cell: ({ healthy, total }) => `${healthy}/${total}` },
-  { title: 'STATUS', cell: summarizeService },
+  { title: 'STATUS', cell: describeService },
   { title: 'TAGS', cell: (service) => listTags(service).join(','), isOptional: true },
 ];
 
@@ -38,7 +39,7 @@ const INSTANCE_COLUMNS: readonly Column<InstanceStatus>[] = [
   { title: 'ADDRESS', cell: ({ address }) => address, isOptional: true },
   { title: 'ZONE', cell: ({ zone }) => zone, isOptional: true },
   { title: 'WEIGHT', cell: ({ weight }) => weight, isOptional: true },
-  { title: 'STATE', cell: ({ state }) => STATE_LABELS[state] },
+  { title: 'STATE', cell: formatState },
   { title: 'SINCE', cell: ({ since }) => since && formatAge((Date.now() - since) / 1_000), isOptional: true },
   { title: 'TAGS', cell: ({ tags }) => tags.join(','), isOptional: true },
   { title: 'DETAIL', cell: ({ detail }) => detail },
@@ -124,6 +125,7 @@ export function instanceToJson(status: InstanceStatus): object {
     tags,
     attrs,
     state: STATE_LABELS[state],
+    unchecked: isUnchecked(status) || undefined,
     inUse: isInUse,
     since: time,
     detail,

@@ -1,6 +1,6 @@
 /** The `service wait` command: blocks a deploy script until a service is healthy and, optionally, rendered. */
 import { shell } from '../../../core/util/shell-words.ts';
-import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
+import { type InstanceStatus, isUnchecked, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
@@ -36,13 +36,15 @@ export async function waitForService(
     optional: ['failures', 'overrides'],
   };
   let healthy = 0;
+  let unchecked = 0;
   let unweighted: InstanceStatus[] = [];
   const describe = (): string =>
-    `${name} has ${formatQuantity(healthy, 'healthy instance')}${node === undefined ? '' : ` on ${node}`}`;
+    `${name} has ${describeCounts(healthy, unchecked)}${node === undefined ? '' : ` on ${node}`}`;
   const files = await waitUntil(context, scope, flags.timeout ?? WAIT_TIMEOUT_MS, (view) => {
     const all = view.services[0]?.instances ?? [];
     const instances = node === undefined ? all : selectOnNode(all, node);
     healthy = instances.filter(isHealthy).length;
+    unchecked = instances.filter(isHealthy).filter(isUnchecked).length;
     let pending: string | undefined;
     if (healthy < flags.healthy) pending = `${describe()}, expected at least ${flags.healthy}`;
     // A canary may have weight 0 on purpose, so weights matter only in a wait for the service as a whole.
@@ -69,6 +71,12 @@ function describeNodeDrain(view: FleetView, awaited: readonly InstanceStatus[], 
   return node === undefined
     ? ''
     : `; node ${quote(node)} is drained until you run: ${shell`rosterctl node resume ${[node]}`}`;
+}
+
+/** `usable` includes the unchecked instances. */
+function describeCounts(usable: number, unchecked: number): string {
+  if (unchecked === 0) return formatQuantity(usable, 'healthy instance');
+  return `${usable > unchecked ? `${usable - unchecked} healthy and ` : ''}${formatQuantity(unchecked, 'unchecked instance')}`;
 }
 
 /** Returns undefined once every instance that `word` refers to is healthy. */

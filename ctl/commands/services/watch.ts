@@ -1,5 +1,5 @@
 /** The `service watch` command: prints a service's instances, then each change and its reason. */
-import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
+import { formatState, type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
 import { formatShortTime } from '../../output/time.ts';
@@ -46,8 +46,9 @@ export async function watchService(context: Context, name: string, flags: Prefix
   for await (const view of watchFleet(context, scope, first.prefixes, context.io.signal)) printChanges(view);
 }
 
-function describeInstance({ id, address, weight, tags, state, detail }: InstanceStatus): string {
-  const facts = [id, address, weight !== undefined && `weight ${weight}`, tags.join(','), STATE_LABELS[state]];
+function describeInstance(status: InstanceStatus): string {
+  const { id, address, weight, tags, detail } = status;
+  const facts = [id, address, weight !== undefined && `weight ${weight}`, tags.join(','), formatState(status)];
   return facts.filter(Boolean).join('  ') + (detail === '' ? '' : `: ${detail}`);
 }
 

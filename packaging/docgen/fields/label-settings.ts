@@ -25,7 +25,7 @@ const ignore: Setting = { fallback: '`false`', description: 'Skips the port.' };
 
 export const REGISTRATION_SETTINGS: LabelTable = {
   name: {
-    fallback: 'The image name',
+    fallback: 'The image name, for one [Compose project](agent-rules.md#compose-projects)',
     description: `The service name, or several comma-separated names. If the same name applies to several ports, the
       agent appends \`-<port>\` (\`--port-suffix\`). With \`--explicit\`, ports without this setting are skipped.`,
   },

@@ -3,7 +3,7 @@
  * the checks itself. Checks connect only to the registered address, and scripts run only inside the container.
  */
 
-import type { Check, Probe } from '../../../health-checks/check.ts';
+import { CHECK_DEFAULTS, type Check, type Probe } from '../../../health-checks/check.ts';
 import {
   buildCheck,
   type CheckContext,
@@ -16,8 +16,8 @@ import { parseDuration } from '../../../lib/flags/duration.ts';
 import { SettingError } from './naming.ts';
 import { isTruthy, type LabelSettings } from './settings.ts';
 
-/** Consul's defaults. */
-export const LABEL_CHECK_DEFAULTS = { interval: 10_000, timeout: 5_000, fall: 1 } as const;
+/** The times are Consul's defaults. */
+export const LABEL_CHECK_DEFAULTS = { interval: 10_000, timeout: 5_000, fall: CHECK_DEFAULTS.fall } as const;
 const INTERVAL_MIN_MS = 100;
 
 /** Returns a probe that runs a shell script in the container. */

@@ -50,7 +50,8 @@ export const NO_OP_FIELDS = new Set([
 const coerceScalar = (value: unknown): unknown => {
   if (typeof value !== 'string') return value;
   if (/^\d+$/.test(value)) return Number(value);
-  return value === 'true' ? true : value === 'false' ? false : value;
+  // The spellings of YAML 1.2's core schema.
+  return /^(?:true|True|TRUE)$/.test(value) ? true : /^(?:false|False|FALSE)$/.test(value) ? false : value;
 };
 
 const HOUR_MS = 3_600_000;
@@ -89,7 +90,7 @@ const text = z.string({ error: 'expected a string; put the value in quotes' });
 const attribute = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const threshold = z.preprocess(coerceScalar, z.int().min(1).max(100));
 const flag = z.preprocess(coerceScalar, z.boolean());
-const hostPort = z.string().regex(/^(?:\[[^\]]+\]|[^:]+):\d+$/);
+const hostPort = z.string().regex(/^(?:\[[^\]]+\]|[^:]+):\d+$/, { error: 'expected true or "host:port"' });
 const command = z
   .array(text)
   .min(1)
@@ -126,7 +127,7 @@ const check = z
       .transform((value) => parseStatuses(String(value)))
       .refine((ranges) => ranges !== undefined, { error: 'expected HTTP status codes, such as "200-299,404"' }),
     /** Use Consul's semantics: warnings count as passing, and redirects are followed. */
-    consul: z.boolean(),
+    consul: flag,
     disable_redirects: flag,
     method: z.string(),
     headers: z.record(z.string(), z.union([z.string(), z.array(z.string()).transform((values) => values.join(', '))])),

@@ -16,6 +16,7 @@ import {
   type ServiceRegistration,
 } from '../../definitions/native/registration.ts';
 import type { SourceContext } from '../../definitions/source-context.ts';
+import { withDefaultCheck } from '../../health/default-check.ts';
 import { RequestError } from '../../request-error.ts';
 import { type AgentService, fullName } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
@@ -397,7 +398,8 @@ export class Registrations implements Source {
   #publish({ service, checks }: Entry): void {
     if (this.#hostnames!.pending(service) !== undefined) return;
     const consul = service.consul && { ...service.consul, checks: checks.map((check) => check.published) };
-    this.#sink?.set(`api:${fullName(service)}`, [this.#hostnames!.apply(consul ? { ...service, consul } : service)]);
+    const resolved = this.#hostnames!.apply(consul ? { ...service, consul } : service);
+    this.#sink?.set(`api:${fullName(service)}`, [withDefaultCheck(resolved, this.#context!.checks)]);
   }
 
   async #restore(log: Logger): Promise<void> {

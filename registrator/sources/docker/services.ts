@@ -29,6 +29,7 @@ import {
 } from '../../definitions/labels/naming.ts';
 import { assignRoutes, type IgnoredRoute, type PortRoutes } from '../../definitions/labels/routes.ts';
 import {
+  isTruthy,
   type LabelSetting,
   type LabelSettings,
   listRouteSettings,
@@ -36,6 +37,7 @@ import {
   splitList,
 } from '../../definitions/labels/settings.ts';
 import { screenVariables } from '../../definitions/labels/variables.ts';
+import { withDefaultCheck } from '../../health/default-check.ts';
 import { type AgentService, parseImageName } from '../../service/service.ts';
 import { ISOLATED_AGENT_MESSAGE, runsOnlyAgent } from './agent-container.ts';
 import { type ContainerFilter, findExclusionReason } from './filter.ts';
@@ -70,6 +72,8 @@ export interface ContainerInput {
    * True if the agent runs in a container network, in which case `hostAddresses` does not return the host's addresses.
    */
   readonly isAgentIsolated?: boolean;
+  /** Replaces the name that is derived from the image. */
+  readonly defaultName?: string | undefined;
   readonly checks: CheckContext;
   readonly script: ScriptProbe;
 }
@@ -188,13 +192,17 @@ function listIntendedNames(
   }
 }
 
+export function deriveDefaultName(container: ContainerInspect): string {
+  return parseImageName(container.Config.Image ?? '', container.Image) || getContainerName(container);
+}
+
 function createNamingContext(
   container: ContainerInspect,
   severalPorts: boolean,
   { hostname, suffix, tags: extraTags }: ContainerOptions,
+  defaultName = deriveDefaultName(container),
 ): NamingContext {
   const unit = getContainerName(container);
-  const defaultName = parseImageName(container.Config.Image ?? '', container.Image) || unit;
   return { hostname, unit, defaultName, suffix, severalPorts, extraTags, data: container };
 }
 
@@ -289,15 +297,18 @@ function parseReads({ reads = '' }: AgentService['attrs']): Pick<AgentService, '
 
 /** Returns one service for each name and address of a port. Only the first name gets the routes, or the names would compete for them. */
 function buildPortServices(
-  { port, protocol, settings, places, addresses, routing }: ReachablePort,
+  { port, protocol, bindings, settings, places, addresses, routing }: ReachablePort,
   severalPorts: boolean,
-  { container, state, checks: context, script }: ContainerInput,
+  { container, state, checks: context, script, defaultName }: ContainerInput,
   options: ContainerOptions,
 ): AgentService[] {
-  const naming = createNamingContext(container, severalPorts, options);
+  const naming = createNamingContext(container, severalPorts, options, defaultName);
   const { names, id: firstId, tags, attrs } = resolveServiceNaming(settings, port, protocol, naming);
   const extras = { ...readHealthFailures(container, state), ...parseReads(attrs), container: container.Id };
   const origin = `docker:${naming.unit}`;
+  const { Pid: pid, StartedAt = '', Health } = container.State;
+  const hasHealthCheck = !['', 'none'].includes(Health?.Status ?? '');
+  const probed = { addresses: bindings.own.map(({ ip }) => ({ ip, port })), pid, startedMs: Date.parse(StartedAt) };
   return names.flatMap((name) =>
     places.map((place, at) => {
       const id = at === 0 ? firstId : `${firstId}@${formatEndpoint(place)}`;
@@ -305,7 +316,11 @@ function buildPortServices(
       const routed = routing && name === names[0] ? { routes: routing.routes } : {};
       const service = { id, name, ...place, protocol, state, tags, attrs, ...tagged, ...routed, ...extras, origin };
       const checks = buildChecksFromSettings(settings, service, context, script);
-      return checks.length === 0 ? service : { ...service, checks };
+      if (checks.length === 0) return hasHealthCheck ? service : withDefaultCheck(service, context, probed);
+      // Docker's userland proxy passes a plain TCP check before the container listens.
+      const isTcpOnly = checks.length === 1 && isTruthy(settings.get('check_tcp')?.value);
+      const extra = isTcpOnly ? (withDefaultCheck(service, context, probed).checks ?? []) : [];
+      return { ...service, checks: [...checks, ...extra] };
     }),
   );
 }

@@ -22,10 +22,12 @@ import type { AgentService } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { Source } from '../source.ts';
 import { isInContainerNetwork } from './agent-container.ts';
+import { type ContainerEvaluator, evaluateInProject, nameRunningProjects, type RegistrationLookup } from './compose.ts';
 import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './container.ts';
 import { DroppedVariableLogger } from './dropped-variables.ts';
 import { IgnoredRoutes } from './ignored-routes.ts';
 import { isSwarmTask } from './ports.ts';
+import { findMergedProjects, ProjectNames, type ProjectServices } from './project-names.ts';
 import { createScriptProbe } from './script.ts';
 import { type ContainerOptions, evaluateContainer, getContainerName } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
@@ -61,9 +63,18 @@ export function computePodmanPollMs(listMs: number): number {
   return Math.min(Math.max(1_000, 50 * listMs), 10_000);
 }
 
+export interface ProjectOptions {
+  readonly names: ProjectNames;
+  readonly isRegistered: RegistrationLookup;
+  /** Called once the projects that were running at startup have their names. */
+  readonly onNamed?: () => void;
+}
+
 export interface DockerSourceOptions extends ContainerOptions {
   engine: EngineAddress;
   checks: CheckContext;
+  /** Default: the agent has no history. */
+  projects?: ProjectOptions | undefined;
   /** Interval between resyncs with the engine's container list, which catch changes whose events were lost. */
   resyncMs: number;
   /** How long a crashed container's services stay registered. 0 with `--deregister always`. */
@@ -107,6 +118,9 @@ export class DockerSource implements Source {
   readonly #skippedPorts: SkippedPortLogger;
   readonly #droppedVariables: DroppedVariableLogger;
   readonly #ignoredRoutes: IgnoredRoutes;
+  readonly #projects: ProjectOptions;
+  /** Keyed by container ID. */
+  readonly #projectServices = new Map<string, ProjectServices>();
   readonly #stopController = new AbortController();
   #sink: Sink | undefined;
   #runLoop: Promise<void> | undefined;
@@ -118,6 +132,7 @@ export class DockerSource implements Source {
   constructor(options: DockerSourceOptions, log: Logger) {
     this.#options = options;
     this.#log = log;
+    this.#projects = options.projects ?? { names: new ProjectNames(), isRegistered: async () => false };
     this.#skippedPorts = new SkippedPortLogger(log);
     this.#droppedVariables = new DroppedVariableLogger(log);
     this.#ignoredRoutes = new IgnoredRoutes(log);
@@ -127,9 +142,11 @@ export class DockerSource implements Source {
   }
 
   get problems(): ReportedProblem[] {
-    return [...this.#containers.values()].flatMap(({ id, isRunning }) =>
-      isRunning ? this.#ignoredRoutes.get(id) : [],
-    );
+    const running = [...this.#containers.values()].filter(({ isRunning }) => isRunning);
+    return [
+      ...running.flatMap(({ id }) => this.#ignoredRoutes.get(id)),
+      ...findMergedProjects(running.flatMap(({ id }) => this.#projectServices.get(id) ?? [])),
+    ];
   }
 
   start(sink: Sink): void {
@@ -209,9 +226,10 @@ export class DockerSource implements Source {
    */
   async #resync(signal: AbortSignal, scope: 'all' | 'unlisted' | 'changed'): Promise<void> {
     const summaries = await this.#engine.list(signal);
-    this.#hasListed = true;
     // The engine may list the agent's own container late.
     const inspectsAll = this.#detectIsolation(summaries) || scope === 'all';
+    if (!this.#hasListed) await this.#nameProjects(summaries, signal);
+    this.#hasListed = true;
     const listed = new Map(summaries.map((summary) => [summary.Id, computeFingerprint(summary)]));
     const inspections: Promise<void>[] = [];
     for (const id of new Set([...listed.keys(), ...this.#containers.keys()])) {
@@ -227,6 +245,24 @@ export class DockerSource implements Source {
       if (!listed.has(id) && !this.#containers.has(id)) this.#fingerprints.delete(id);
     }
     if (!this.#ready) void this.#announceReady(inspections);
+  }
+
+  async #nameProjects(summaries: readonly ContainerSummary[], signal: AbortSignal): Promise<void> {
+    const { names, isRegistered, onNamed } = this.#projects;
+    await nameRunningProjects(
+      {
+        summaries,
+        inspect: (id) => this.#engine.inspect(id, signal),
+        createEvaluator: (container, peer) => this.#createEvaluator(container, 'up', peer),
+      },
+      names,
+      async (services) => {
+        const result = await isRegistered(services, signal);
+        if (signal.aborted) throw new EngineError('the connection ended during startup');
+        return result;
+      },
+    );
+    onNamed?.();
   }
 
   /** Returns true the first time that the agent is found to be running in a container network. */
@@ -299,15 +335,32 @@ export class DockerSource implements Source {
     return container;
   }
 
+  #createEvaluator(
+    container: ContainerInspect,
+    state: ServiceState,
+    peer: ContainerInspect | undefined,
+  ): ContainerEvaluator {
+    const { checks } = this.#options;
+    const script = createScriptProbe(this.#engine, container.Id);
+    const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
+    return (defaultName) => evaluateContainer({ ...facts, defaultName }, this.#options);
+  }
+
   #deriveServices(
     container: ContainerInspect,
     state: ServiceState,
     peer: ContainerInspect | undefined,
   ): AgentService[] {
-    const { checks } = this.#options;
-    const script = createScriptProbe(this.#engine, container.Id);
-    const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
-    const report = evaluateContainer(facts, this.#options);
+    const evaluate = this.#createEvaluator(container, state, peer);
+    const { report, project } = evaluateInProject(container, evaluate, this.#projects.names);
+    if (project !== undefined && project.name !== project.claim.image && !this.#projectServices.has(container.Id)) {
+      this.#log.info(
+        { container: getContainerName(container), name: project.name },
+        "another Compose project has the image's name, so the container gets a different service name",
+      );
+    }
+    if (project === undefined) this.#projectServices.delete(container.Id);
+    else this.#projectServices.set(container.Id, project);
     this.#skippedPorts.report(container, report.ports);
     this.#droppedVariables.report(getContainerName(container), report);
     const found = report.ports.flatMap(({ services }) => services);
@@ -323,6 +376,7 @@ export class DockerSource implements Source {
     if (!container.isRemoved) return;
     container.close();
     this.#containers.delete(id);
+    this.#projectServices.delete(id);
     this.#skippedPorts.forget(id);
     this.#ignoredRoutes.forget(id);
   }

@@ -14,6 +14,7 @@ import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
 import { type ConsulFile, type FileProblem, parseConsulFile } from '../../definitions/consul/config-file.ts';
 import { DefinitionError } from '../../definitions/native/definition.ts';
+import { withDefaultCheck } from '../../health/default-check.ts';
 import { type AgentService, fullName } from '../../service/service.ts';
 import type { Sink } from '../../service/sink.ts';
 import type { FileDefinitions } from '../api/file-definitions.ts';
@@ -421,7 +422,7 @@ export class FileSource implements Source {
     const { hostname, tags, ip: ownAddress } = this.#options;
     return resolveDefinitions(definitions, path, { hostname, tags, ownAddress }).map((service, at) => {
       const checks = (definitions[at]!.check ?? []).map((check) => makeCheck(check, service, this.#options.checks));
-      return checks.length === 0 ? service : { ...service, checks };
+      return checks.length === 0 ? withDefaultCheck(service, this.#options.checks) : { ...service, checks };
     });
   }
 

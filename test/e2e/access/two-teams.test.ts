@@ -16,7 +16,7 @@ const chromium = findPeer('chromium');
 const OTHER_TEAM = /pay-only/;
 /** Messages that are false for both teams, and so must never appear. */
 const FALSE_CLAIM =
-  /no (?:healthy )?instances|no (?:failing|services|nodes|renderers?|releases|schemas|keys|user activity)|not found|expired:|no longer reported|services healthy/i;
+  /no (?:healthy )?instances|no (?:failing|services|nodes|renderers?|releases|schemas|keys|user activity)|not found|expired:|no longer reported|services (?:healthy|available)/i;
 
 const VIEWERS = ['viewer', 'any-viewer'];
 const usersExcept = (...users: readonly string[]): string[] => USERS.filter((user) => !users.includes(user));
@@ -57,11 +57,11 @@ it.each(USERS)("%s cannot read any key that contains the other team's data", asy
 
 describe('rosterctl', () => {
   const COMMANDS: readonly Expectation[] = [
-    ['service list', /^SERVICE .*\nweb +1\/2 +1 unhealthy +web-only-tag\n(?:Warning: .*\n)+$/],
-    ['service get web', /broken .* unhealthy .*\ngood .* healthy /],
+    ['service list', /^SERVICE .*\nweb +1\/2 +1 unhealthy, 1 unchecked +web-only-tag\n(?:Warning: .*\n)+$/],
+    ['service get web', /broken .* unhealthy .*\ngood .* unchecked /],
     ['service explain web', /good: in use/],
     ['service explain web', /web-good.conf on web-proxy: up to date/, FILE_READERS],
-    ['service wait web', /web has 1 healthy instance/],
+    ['service wait web', /web has 1 unchecked instance/],
     ['service wait web --rendered --timeout 0s', /web-bad.conf on web-proxy/, ['viewer']],
     ['node list', /web-host +agent .* 2 +alive/, NODE_READERS],
     ['failing', /web-only-check/, FAILURE_READERS],
@@ -122,7 +122,7 @@ describe.skipIf(chromium === undefined)('the console', () => {
     ['overview', /web-good.conf/, FILE_READERS],
     ['overview/changes', /password/],
     ['overview/store', /Cluster healthy/],
-    ['services/web', /broken .* Unhealthy .* good .* Healthy/],
+    ['services/web', /broken .* Unhealthy .* good .* Unchecked/],
     ['services/web', /web-only-check/, FAILURE_READERS],
     ['services/pay', OTHER_TEAM, []],
     ['nodes', /web-host Agent \S+ 2 Alive/, NODE_READERS],

@@ -76,7 +76,7 @@ describe('a drain by instance ID', () => {
     await ctl(`service weight web ${ID} 5`);
     await waitFor({ port: replace(), state: 'up', weight: 5 });
     expect(await ctl(`get --print-value-only ${OVERRIDE_KEY}`)).toBe('{"weight":5}\n');
-    expect(await ctl('service get web')).toMatch(/h1:web-1:80 .* healthy/);
+    expect(await ctl('service get web')).toMatch(/h1:web-1:80 .* unchecked/);
     expect(await ctl(`service resume web ${ID}`)).toBe('No selected instance is drained or in maintenance.\n');
   });
 

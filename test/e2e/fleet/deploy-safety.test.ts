@@ -53,7 +53,7 @@ describe('service and node commands', () => {
         ['--on-stop=release'],
       );
       await startRenderer(deployment, { out: '{{len (service "web")}} {{len (service "wbe")}} {{len services}}' });
-      await deployment.waitForOutput('service list', /batch +1\/1 +healthy\nwbe +0\/0 +no instances\nweb +1\/1/);
+      await deployment.waitForOutput('service list', /batch +1\/1 +unchecked\nwbe +0\/0 +no instances\nweb +1\/1/);
       await agent.stop();
       await deployment.waitForOutput('service list', /STATUS\nwbe +0\/0 +no instances\nweb +0\/0 +no instances\n$/);
       expect(await readOutput(deployment, 'service explain web')).toContain('templates on lb use it');
@@ -188,7 +188,7 @@ describe('service and node commands', () => {
       await first.stop();
       await deployment.startAgent('b', services.slice(0, 2));
       await deployment.waitForOutput('get --prefix /_roster/drains/ --keys-only', /^\S+\/z\s*$/);
-      await deployment.waitForOutput('service get web', /^x +b .* 5 +healthy.*\ny +b .* draining/m);
+      await deployment.waitForOutput('service get web', /^x +b .* 5 +unchecked.*\ny +b .* draining/m);
       expect(await readOutput(deployment, 'service resume web y')).toBe('Resumed y.\n');
       expect(await readOutput(deployment, 'node resume a')).toBe('Resumed z.\n');
     }));
@@ -255,7 +255,7 @@ describe('service and node commands', () => {
         { name: 'web', port: 82 },
         { name: 'db', port: 83 },
       ]);
-      expect(await readOutput(deployment, 'service list --tag blue')).toMatch(/TAGS\nweb +1\/1 +healthy +blue\n$/);
+      expect(await readOutput(deployment, 'service list --tag blue')).toMatch(/TAGS\nweb +1\/1 +unchecked +blue\n$/);
       expect((await readOutput(deployment, 'service get web --tag blue')).match(/a:web:\d+/g)).toEqual(['a:web:81']);
       expect((await deployment.ctl('service weight web a:web:81 0')).stderr).toBe('');
       expect((await deployment.ctl('service weight web a:web:82 0 --force')).stderr).toContain(

@@ -74,7 +74,7 @@ it('a reload without confirmation succeeds, but is not reported as live', async 
   });
   expect(await deployment.ctl('service wait web --rendered')).toMatchObject({
     code: 0,
-    stdout: 'web has 1 healthy instance. Reload sent, not confirmed: web.conf on lb.\n',
+    stdout: 'web has 1 unchecked instance. Reload sent, not confirmed: web.conf on lb.\n',
   });
   expect(await runJson('service explain web')).toMatchObject({ files: [{ state: 'applied', reloadConfirmed: false }] });
   expect(await runJson('service drain web --node a --wait')).toMatchObject({ files: [{ reloadConfirmed: false }] });

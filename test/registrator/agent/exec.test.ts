@@ -118,6 +118,24 @@ describe('a wrapped command', () => {
   const readEvents = async (): Promise<string[]> =>
     (await readFile(eventFile, 'utf8').catch(() => '')).split('\n').filter(Boolean);
 
+  it('is registered only while it listens on its port', async () => {
+    const script = `
+      const server = require('node:net').createServer((socket) => socket.end());
+      const toggle = () => (server.listening ? server.close() : server.listen(Number(process.env.PORT), '127.0.0.1'));
+      process.on('SIGUSR2', toggle);
+      toggle();
+      setInterval(() => {}, 1000);
+    `;
+    void exec({ command: [process.execPath, '-e', script] });
+    const waitForKeys = (count: number) =>
+      eventually(`${count} keys`, async () => Object.keys(await readPairs()).length === count);
+    await waitForKeys(1);
+    for (const count of [0, 1]) {
+      signals.emit('SIGUSR2');
+      await waitForKeys(count);
+    }
+  });
+
   it('is registered only once it is listening', async () => {
     const events = await recordEvents(client, prefix, stop.signal);
     const code = exec({ attrs: { zone: 'a' } }, { delay: 300, code: 3 });

@@ -104,10 +104,10 @@ describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
       ]);
       await fixture.waitForOutput('service get db', /primary +app-1 .* unhealthy +\d+s +.*(?:refused|REFUSED)/);
       expect(await ok('service list')).toBe(
-        'SERVICE  HEALTHY  STATUS       TAGS\ndb       0/1      1 unhealthy\nweb      2/2      healthy      blue\n',
+        'SERVICE  HEALTHY  STATUS       TAGS\ndb       0/1      1 unhealthy\nweb      2/2      unchecked    blue\n',
       );
       expect(await ok('service get web')).toMatch(
-        /^app-1:web:81 +app-1 +127.0.0.1:81 +a +2 +healthy +(?:\d+s +)?blue$/m,
+        /^app-1:web:81 +app-1 +127.0.0.1:81 +a +2 +unchecked +(?:\d+s +)?blue$/m,
       );
       expect((await fixture.ctl('failing db')).stdout).toContain(' on app-1 since ');
 
@@ -118,7 +118,10 @@ describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
       await fails('service drain web', /exactly one of/, 128);
       await fails('service weight web --all 65536', /invalid weight/, 128);
       await fails('service wait web --rendered', /no renderer reports web/);
-      await fails('service wait web --healthy 3 --timeout 100ms', /timed out after 100ms: web has 2 healthy instances/);
+      await fails(
+        'service wait web --healthy 3 --timeout 100ms',
+        /timed out after 100ms: web has 2 unchecked instances/,
+      );
       expect(await ok('get --prefix /_roster/overrides/')).toBe('');
 
       const renderers = await Promise.all([startRenderer(fixture, 'lb-1'), startRenderer(fixture, 'lb-2')]);
@@ -147,7 +150,7 @@ describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
       await ok('service resume web --all');
       await ok('service wait web --healthy 2 --rendered');
       expect(fixture.read('lb-2/nginx.conf')).toContain(':82');
-      expect(await ok('service get web')).toMatch(/:82 +- +5 +healthy/);
+      expect(await ok('service get web')).toMatch(/:82 +- +5 +unchecked/);
       await ok('service weight web --all default');
       expect(await ok('get --prefix /_roster/overrides/')).toBe('');
 
@@ -207,7 +210,7 @@ describe.concurrent.each(tieredStores)('on %s', (kind, start) => {
             onStdout: (text) => (events[name] = text),
           }),
         );
-        await eventually('the first lines', () => events.web.includes('healthy') && events.api.includes('healthy'));
+        await eventually('the first lines', () => events.web.includes('unchecked') && events.api.includes('unchecked'));
 
         const readRecords = async () => JSON.parse(await ok('get --prefix /_roster/nodes/app-1/ -w json')).kvs;
         const before = await readRecords();

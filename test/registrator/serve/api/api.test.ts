@@ -63,6 +63,7 @@ describe('self-registration API', () => {
       tags: ['blue'],
       attrs: { zone: 'a' },
       checks: [],
+      unchecked: true,
     });
     expect(await readPairs()).toEqual({ [`${prefix}/shop/h1:shop:8080`]: '10.0.0.7:8080' });
     expect(JSON.parse((await ask('GET', '/services')).text)).toMatchObject([{ id: 'h1:shop:8080' }]);

@@ -165,6 +165,7 @@ export class FakeEngine {
     return running.map((container) => ({
       Id: container.Id,
       Names: [container.Name],
+      Labels: container.Config.Labels,
       State: container.State.Paused ? 'paused' : 'running',
       Status: `Up 3 minutes${container.State.Health?.Status && !this.isPodman ? ` (${container.State.Health.Status})` : ''}`,
       Ports: Object.entries(container.NetworkSettings?.Ports ?? {}).flatMap(([name, bindings]) =>

@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/index.ts';
+import { createProbeNetwork, refusalProbe } from '../../../../health-checks/port-probes.ts';
+import { resolveAnyAddress } from '../../../../health-checks/resolver.ts';
 import { FAILURES_PREFIX } from '../../../../model/services/failure.ts';
 import { type RunningAgent, startAgent } from '../../../../registrator/agent/agent.ts';
 import {
@@ -243,6 +245,37 @@ describe.skipIf(shouldSkip)('the agent with a real Docker engine', () => {
     await waitForPairs({
       '/services/busybox/h1:checked:80': `127.0.0.1:${await docker.findHostPort('checked', '80/tcp')}`,
     });
+  });
+
+  it.each([
+    ['no check', {}],
+    ['a TCP check', { 'roster.check.tcp': 'true' }],
+  ])('registers a container with a route and %s only while it listens', async (_, labels) => {
+    const run = async (script: string): Promise<void> => {
+      const exec = await docker.api('POST', '/containers/late/exec', { Cmd: ['/bin/sh', '-c', script] });
+      await docker.api('POST', `/exec/${(exec as { Id: string }).Id}/start`, { Detach: true });
+    };
+    await docker.start('late', {
+      command: ['/bin/busybox', 'sleep', '1000'],
+      publishedPorts: ['80/tcp'],
+      labels: { 'roster.route': 'late.example.com', ...labels },
+    });
+    const target = { ip: '127.0.0.1', port: await docker.findHostPort('late', '80/tcp') };
+    const network = createProbeNetwork(resolveAnyAddress);
+    // The userland proxy accepts the connection.
+    expect(await network.connect(target, 10_000, 0)).toBe('accepted');
+    // An agent that cannot reach the container's own address has only the proxy to ask.
+    const container = { addresses: [{ ip: '192.0.2.1', port: 80 }], pid: undefined, startedMs: Date.now() };
+    const throughProxy = refusalProbe(target, container, { ...network, locate: () => 'remote' });
+    await expect(throughProxy.run(10_000)).rejects.toThrow('connection refused on port 80');
+    const states = new Set<string | undefined>();
+    await eventually('the failure', () => states.add(agent.services().get('busybox/h1:late:80')?.state).has('failing'));
+    expect(states).not.toContain('up');
+    await run('echo $$ > /pid; exec /bin/busybox httpd -f -p 80');
+    await waitForPairs({ '/services/busybox/h1:late:80': `127.0.0.1:${target.port}` });
+    await throughProxy.run(10_000);
+    await run('read pid < /pid; kill $pid');
+    await waitForPairs({});
   });
 
   it('removes its keys when it stops', async () => {

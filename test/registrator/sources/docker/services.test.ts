@@ -155,6 +155,7 @@ describe('published ports', () => {
         tags: [],
         attrs: {},
         origin: 'docker:web-1',
+        unchecked: true,
       },
     ]);
     expect(listSkipReasons(container())).toEqual({ '9000/tcp': expect.stringContaining('not published') });

@@ -23,6 +23,19 @@ function read(file: string, content: string | Buffer): string {
 }
 
 describe('service file formats', () => {
+  it.each([
+    ['true', 'false'],
+    ['True', 'False'],
+    ['TRUE', 'FALSE'],
+  ])('reads %s and %s as booleans in YAML', (yes, no) => {
+    const flags = `tls: ${yes}, tls_skip_verify: ${no}, disable_redirects: ${yes}, consul: ${no}`;
+    const text = withField(`check: [{ tcp: ${yes}, ${flags} }, { grpc: ${yes} }]\n    attrs: { a: ${yes} }`);
+    const expected = { tcp: true, tls: true, tls_skip_verify: false, disable_redirects: true, consul: false };
+    expect(parseDefinitions('a.yaml', text).services).toMatchObject([
+      { check: [expected, { grpc: true }], attrs: { a: yes } },
+    ]);
+  });
+
   it.each<[string, string, string | Buffer, string | RegExp]>([
     ['plain TOML', 'a.toml', toml, 'web:8080'],
     ['TOML with a byte-order mark', 'a.toml', `\ufeff${toml}`, 'web:8080'],

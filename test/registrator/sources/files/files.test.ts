@@ -85,6 +85,7 @@ describe('FileSource', () => {
           tags: ['x', 'site'],
           attrs: { zone: 'a' },
           origin: `file:${join(directory, 'a.toml')}`,
+          unchecked: true,
         },
       ],
       [
@@ -98,6 +99,7 @@ describe('FileSource', () => {
           tags: ['site', 'udp'],
           attrs: {},
           origin: `file:${join(directory, 'b.json')}`,
+          unchecked: true,
         },
       ],
     ]);
