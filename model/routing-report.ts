@@ -5,6 +5,9 @@ import { isObject, isOptionalString, isRecordOf, isString, isStringList } from '
 /** Limit on the entries of each list in a report. */
 export const REPORTED_ITEMS_MAX = 100;
 
+/** Limit on {@link RoutingReport.owners}. One copied service can contest many routes. */
+export const REPORTED_OWNERS_MAX = 1_000;
+
 /** Applied by routes/policy.ts. */
 export interface RoutePolicy {
   /** The services that may declare routes in each domain, including its subdomains. Other domains are open to all. */
@@ -41,6 +44,10 @@ export interface RoutingReport {
   readonly retained: readonly { readonly route: string; readonly service: string }[];
   /** Routes whose upstream includes `count` held instances. The store no longer has their declarations. */
   readonly held: readonly { readonly route: string; readonly service: string; readonly count: number }[];
+  /** The owners of the routes that other services declare too. `route` is the host and path. Omitted if there is none. */
+  readonly owners?: readonly { readonly route: string; readonly service: string }[] | undefined;
+  /** Set if the renderer reads the owner records, and therefore follows a move. */
+  readonly readsOwners?: boolean | undefined;
   /** Omitted if there is none. */
   readonly taken?: readonly TakenAddress[] | undefined;
   /** Omitted if the renderer does not probe. */
@@ -60,18 +67,20 @@ export interface RoutingReport {
 
 export function isRoutingReport(value: unknown): value is RoutingReport {
   if (!isObject(value)) return false;
-  const { policy, retained, held, taken = [], unserved = [], refused } = value;
+  const { policy, retained, held, owners = [], readsOwners = false, taken = [], unserved = [], refused } = value;
   const { certificateProblems, certificates, includeProblems = [], stateProblems = [], outdatedTemplate } = value;
   const isDeclaration = (item: unknown): item is Record<string, unknown> =>
     isObject(item) && isString(item.route) && isString(item.service);
   return (
     isObject(policy) &&
     isRecordOf(policy.domains, isStringList) &&
-    [policy.allowHostless, policy.allowLoopback].every((flag) => typeof flag === 'boolean') &&
+    [policy.allowHostless, policy.allowLoopback, readsOwners].every((flag) => typeof flag === 'boolean') &&
     Array.isArray(retained) &&
     retained.every(isDeclaration) &&
     Array.isArray(held) &&
     held.every((item) => isDeclaration(item) && Number.isSafeInteger(item.count)) &&
+    Array.isArray(owners) &&
+    owners.every(isDeclaration) &&
     Array.isArray(taken) &&
     taken.every((item) => isObject(item) && [item.service, item.id, item.reason].every(isString)) &&
     Array.isArray(unserved) &&

@@ -29,7 +29,6 @@ import type { KeySource, KeySourceFactory } from '../keys/key-source.ts';
 import { Mirror } from '../keys/mirror.ts';
 import { openReleasedKeys } from '../keys/released-mirror.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
-import { createAddressStore } from '../routes/address-store.ts';
 import type { ServiceOrigin } from '../services/service-catalog.ts';
 import type { BackendKind, Settings } from './settings.ts';
 
@@ -293,8 +292,8 @@ export async function openBackends(
   const probePort = onetime || noop ? undefined : settings.routeProbePort;
   const sharing = store && deps.keyFile && { client: store, keyFile: deps.keyFile, node: settings.nodeName };
   const mode = { isPreview: noop || stdout, isOneTime: onetime };
-  const addressStore = store instanceof Client ? createAddressStore(store) : undefined;
-  const routing = { policy, stateDir, certificateDir, https, sharing, probePort, addressStore, ...mode };
+  const decisionClient = store instanceof Client ? store : undefined;
+  const routing = { policy, stateDir, certificateDir, https, sharing, probePort, decisionClient, ...mode };
   const services = store && {
     client: store,
     hold: buildHoldOptions(settings, 'services.json'),

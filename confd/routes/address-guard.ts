@@ -1,14 +1,15 @@
 /** Applies the rule for shared addresses with what the store knows, and records its decisions there. */
 import { isDeepStrictEqual } from 'node:util';
-import { isDenial } from '../../client/kv/denial.ts';
+import { del, guarded, put, unchanged } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import type { AddressHolders } from '../../model/routes/address-holders.ts';
 import type { TakenAddress } from '../../model/routing-report.ts';
-import type { AddressRecord, AddressStore } from './address-store.ts';
+import { ADDRESS_USERS_PREFIX, parseAddressUsers, serializeAddressUsers } from '../../model/traffic/address-record.ts';
+import type { Decision, DecisionStore } from './decision-store.ts';
 
-/** Covers a failed call, the end of a grace period, another renderer's decision and a change to authentication. */
+/** Covers a failed call, the end of a grace period and a change to authentication. */
 export const REFRESH_MS = 10_000;
 
 const identify = ({ name, id, created }: CatalogInstance): string => `${name}/${id}/${created}`;
@@ -16,9 +17,9 @@ const identifyWrites = (instances: readonly CatalogInstance[]): string =>
   instances.map((each) => `${identify(each)}/${each.modified}/${each.held}`).join();
 
 export interface AddressGuardOptions {
-  readonly store: AddressStore;
-  /** A preview writes nothing. */
-  readonly isPreview: boolean;
+  readonly store: Pick<DecisionStore, 'write'>;
+  /** Rejects with a RosterError. */
+  readonly lookUpUsers: (instances: readonly CatalogInstance[]) => Promise<(string | undefined)[]>;
   /** Called when a refresh that no render waits for has changed a decision. */
   readonly onChange: () => void;
 }
@@ -27,6 +28,8 @@ export class AddressGuard {
   readonly #holders: AddressHolders<CatalogInstance>;
   readonly #options: AddressGuardOptions;
   readonly #refreshTask: ScheduledTask;
+  /** Keyed by address. `users` is undefined if the record is invalid. */
+  readonly #records = new Map<string, { users: readonly string[] | undefined; modified: number }>();
   #users = new Map<string, string | undefined>();
   #taken: readonly TakenAddress[] = [];
   /** The addresses whose records this renderer deletes once they are no longer shared. */
@@ -53,6 +56,17 @@ export class AddressGuard {
     return this.#taken;
   }
 
+  adopt(decisions: readonly Decision[], isList: boolean): void {
+    if (isList) this.#records.clear();
+    const own = decisions.filter(({ key }) => key.startsWith(ADDRESS_USERS_PREFIX));
+    for (const { key, text, modified } of own) {
+      const address = key.slice(ADDRESS_USERS_PREFIX.length);
+      if (text === undefined) this.#records.delete(address);
+      else this.#records.set(address, { users: parseAddressUsers(text), modified });
+    }
+    if (this.#attemptedWrites !== undefined && (isList || own.length > 0)) this.#refreshTask.runIn(0);
+  }
+
   async load(): Promise<void> {
     if (!this.isLoaded) await this.#refresh();
   }
@@ -70,18 +84,11 @@ export class AddressGuard {
   }
 
   async #update(): Promise<boolean> {
-    const { store, isPreview } = this.#options;
     const holders = this.#holders;
     const before = [this.#taken, holders.admitted];
-    // Without the load-balancer preset, a renderer has only its own decisions.
-    const records = await store.list().catch((error: unknown) => {
-      if (!isDenial(error)) this.#refreshTask.runIn(REFRESH_MS);
-      return ignoreStoreError(error);
-    });
-    if (records !== undefined)
-      holders.adopt(Object.fromEntries([...records].flatMap(([key, { users }]) => (users ? [[key, users]] : []))));
+    holders.adopt(Object.fromEntries([...this.#records].flatMap(([key, { users }]) => (users ? [[key, users]] : []))));
     const asked = holders.contenders;
-    const found = asked.length === 0 ? [] : await store.lookUpUsers(asked).catch(ignoreStoreError);
+    const found = asked.length === 0 ? [] : await this.#options.lookUpUsers(asked).catch(ignoreStoreError);
     // The store may have compacted the last write of a held instance.
     const findUser = (each: CatalogInstance): string | undefined => this.#users.get(identify(each));
     const keepUser = (each: CatalogInstance) => (found === undefined || each.held ? findUser(each) : undefined);
@@ -90,27 +97,24 @@ export class AddressGuard {
     this.#attemptedWrites = identifyWrites(holders.contenders);
     const isCurrent = this.#attemptedWrites === identifyWrites(asked);
     if (isCurrent) this.#taken = holders.decide(findUser, found !== undefined);
-    const hasConflict = records && isCurrent && !isPreview && (await this.#record(records).catch(ignoreStoreError));
-    if (!isCurrent || hasConflict) this.#refreshTask.runIn(0);
-    else if (asked.length > 0 || this.#recorded.size > 0) this.#refreshTask.runIn(REFRESH_MS);
+    if (isCurrent) await this.#record();
+    else this.#refreshTask.runIn(0);
+    if (asked.length > 0 || this.#recorded.size > 0) this.#refreshTask.runIn(REFRESH_MS);
     return !isDeepStrictEqual(before, [this.#taken, holders.admitted]);
   }
 
-  /** Resolves to whether another renderer has recorded its decision first. */
-  async #record(records: ReadonlyMap<string, AddressRecord>): Promise<boolean> {
-    const { store } = this.#options;
+  async #record(): Promise<void> {
     const { admitted } = this.#holders;
-    for (const address of this.#recorded) {
-      if (Object.hasOwn(admitted, address)) continue;
-      if (records.has(address)) await store.delete(address);
-      this.#recorded.delete(address);
-    }
-    for (const [address, users] of Object.entries(admitted)) {
-      this.#recorded.add(address);
-      const { users: stored, revision = 0 } = records.get(address) ?? {};
-      if (!isDeepStrictEqual(users, stored) && !(await store.write(address, users, revision))) return true;
-    }
-    return false;
+    for (const address of Object.keys(admitted)) this.#recorded.add(address);
+    const operations = [...this.#recorded].flatMap((address) => {
+      const users = Object.hasOwn(admitted, address) ? admitted[address] : undefined;
+      const { users: stored, modified = 0 } = this.#records.get(address) ?? {};
+      if (users === undefined) this.#recorded.delete(address);
+      if (isDeepStrictEqual(users, stored)) return [];
+      const key = ADDRESS_USERS_PREFIX + address;
+      return guarded(unchanged(key, modified), users ? put(key, Buffer.from(serializeAddressUsers(users))) : del(key));
+    });
+    await this.#options.store.write(operations);
   }
 }
 

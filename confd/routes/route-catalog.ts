@@ -1,5 +1,7 @@
 /** Derives a renderer's routes from its instances. Does nothing until a template asks for them. */
 import { join } from 'node:path';
+import type { Client } from '../../client/etcd/client.ts';
+import type { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
@@ -12,21 +14,26 @@ import {
   type RouteProblem,
   type ServiceClaims,
 } from '../../model/routes/claims.ts';
+import { RouteOwnership } from '../../model/routes/ownership.ts';
 import { DEFAULT_POLICY, isInDomains } from '../../model/routes/policy.ts';
-import { formatRoute, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
+import { formatRoute, formatRouteKey, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
 import { arrangeSites } from '../../model/routes/sites.ts';
-import { buildRouteTable, type RouteTable } from '../../model/routes/table.ts';
+import { buildRouteTable, type RouteOwners, type RouteTable } from '../../model/routes/table.ts';
 import {
   REPORTED_ITEMS_MAX,
+  REPORTED_OWNERS_MAX,
   type RoutePolicy,
   type RoutingReport,
   type TakenAddress,
 } from '../../model/routing-report.ts';
+import type { OwnerRecord } from '../../model/routes/owner-record.ts';
 import type { CertificateSet, RoutedSite } from '../templates/sources/routes.ts';
 import { AddressGuard } from './address-guard.ts';
-import type { AddressStore } from './address-store.ts';
+import { lookUpUsers } from './address-users.ts';
 import { AdmissionGate } from './admission-gate.ts';
+import { DecisionStore } from './decision-store.ts';
 import { type HttpsOptions, SiteCertificates } from './https/site-certificates.ts';
+import { OwnerGuard } from './owner-guard.ts';
 import { type Refusals, refuseOptions } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';
@@ -38,8 +45,8 @@ export interface RouteCatalogOptions extends HttpsOptions {
   readonly stateDir?: string;
   /** The port on which the proxy is asked whether it serves the routes. */
   readonly probePort?: number | undefined;
-  /** Without it, no instance has a known user. */
-  readonly addressStore?: AddressStore | undefined;
+  /** Without it, no route has an owner, and no instance has a known user. */
+  readonly decisionClient?: Client | undefined;
 }
 
 /** The part of the service catalog that routes need. */
@@ -48,6 +55,8 @@ export interface InstanceSource {
   select(name: string, filter?: InstanceFilter): CatalogInstance[];
   /** Includes the instances that only some filters select. */
   listHeld(name: string): CatalogInstance[];
+  /** Whether the store has recently confirmed the routes of all services. */
+  readonly hasCurrentRoutes?: boolean;
 }
 
 export interface RouteListener {
@@ -55,6 +64,8 @@ export interface RouteListener {
   readonly onChange: () => void;
   /** Called when the probe changes the report, which needs no render. */
   readonly onProbe: () => void;
+  /** Called when {@link RouteCatalog.isLoading} may have changed, or with the error that prevents it. */
+  readonly onLoad?: (error?: RosterError) => void;
 }
 
 export interface ServedRoutes {
@@ -79,17 +90,21 @@ export class RouteCatalog {
   /** Cached per service until it changes. */
   readonly #claims = new Map<string, ServiceClaims>();
   readonly #options: RouteCatalogOptions;
-  /** Both are undefined until a template uses routes. */
+  readonly #onLoad: RouteListener['onLoad'];
+  /** These four are undefined until a template uses routes. */
+  #decisions: DecisionStore | undefined;
+  #ownerGuard: OwnerGuard | undefined;
   #holders: AddressHolders<CatalogInstance> | undefined;
   #guard: AddressGuard | undefined;
   #taken: readonly TakenAddress[] = [];
-  #summary: Pick<RoutingReport, 'retained' | 'held'> = { retained: [], held: [] };
+  #summary: Pick<RoutingReport, 'retained' | 'held' | 'owners'> = { retained: [], held: [] };
   #refusals: Refusals = new Map();
   #table: RouteTable | undefined;
   #status: 'unused' | 'requested' | 'loaded' = 'unused';
   #loading: Promise<void> | undefined;
 
-  constructor(source: InstanceSource, options: RouteCatalogOptions, log: Logger, { onChange, onProbe }: RouteListener) {
+  constructor(source: InstanceSource, options: RouteCatalogOptions, log: Logger, listener: RouteListener) {
+    const { onChange, onProbe, onLoad } = listener;
     const { policy = DEFAULT_POLICY, stateDir, probePort, isPreview = false } = options;
     this.#source = source;
     this.#policy = policy;
@@ -97,6 +112,7 @@ export class RouteCatalog {
     this.#memory = new RouteMemory(stateDir && !isPreview ? join(stateDir, 'routes.json') : undefined, log, onChange);
     this.#gate = new AdmissionGate(log, onChange);
     this.#options = options;
+    this.#onLoad = onLoad;
     this.#problemLog = new ProblemLog(log, 'a declared route is not served');
     const onRouteProbe = (): void => {
       onProbe();
@@ -112,7 +128,15 @@ export class RouteCatalog {
   get report(): Omit<RoutingReport, 'refused'> {
     const certificates = this.https?.report ?? { certificateProblems: [] };
     const taken = this.#taken.length === 0 ? {} : { taken: this.#taken.slice(0, REPORTED_ITEMS_MAX) };
-    return { policy: this.#policy, ...this.#summary, ...taken, unserved: this.#probe?.unserved, ...certificates };
+    const access = this.#decisions?.state === 'readable' && { readsOwners: true };
+    return {
+      policy: this.#policy,
+      ...this.#summary,
+      ...access,
+      ...taken,
+      unserved: this.#probe?.unserved,
+      ...certificates,
+    };
   }
 
   /** That of the last render, with the problems of its sites. */
@@ -133,20 +157,25 @@ export class RouteCatalog {
     return this.https?.store.choices;
   }
 
+  /** Whether the owners are still unknown. A render without them could give a route to the wrong service. */
+  get isLoading(): boolean {
+    return this.#decisions?.state === 'loading';
+  }
+
   /** Returns false if {@link load} has to run first. */
   request(): boolean {
     if (this.#status === 'unused') this.#status = 'requested';
-    return this.#status === 'loaded' && this.#guard?.isLoaded !== false;
+    return this.#status === 'loaded' && !this.isLoading && this.#guard?.isLoaded !== false;
   }
 
   async load(): Promise<void> {
     if (this.#status === 'unused') return;
     this.#loading ??= Promise.all([this.#memory.load(), this.https?.start()]).then(() => {
       this.#status = 'loaded';
-      this.#guardAddresses();
+      this.#watchDecisions();
     });
     await this.#loading;
-    await this.#guard?.load();
+    if (!this.isLoading) await this.#guard?.load();
   }
 
   /** The IDs of the service's usable instances that the last render left out. */
@@ -171,10 +200,15 @@ export class RouteCatalog {
     const names = this.#source.names();
     const claims = new Map(names.map((name) => [name, this.#getClaims(name)]));
     this.#gate.update(claims);
-    const full = this.#buildTable(claims);
+    const unclaimed = this.#ownerGuard?.owners;
+    let full = this.#buildTable(claims);
+    this.#ownerGuard?.update(full.routes);
+    // A conflict over a new route names its owner.
+    if (unclaimed !== this.#ownerGuard?.owners && full.problems.some(({ kind }) => kind === 'conflict'))
+      full = this.#buildTable(claims);
     this.#memory.update(full.routes, this.#holders?.admitted);
     const table = includeHeld ? full : this.#buildTable(new Map(names.map((name) => [name, this.#collect(name, [])])));
-    this.#summary = summarize(table);
+    this.#summary = { ...summarize(table), ...listContested(claims, this.#ownerGuard?.owners) };
     const { sites, problems } = arrangeSites(table, this.#policy, [...(this.certificateChoices?.keys() ?? [])]);
     this.#problemLog.update([...full.problems, ...problems]);
     this.#table = { routes: table.routes, problems: [...table.problems, ...problems] };
@@ -197,15 +231,54 @@ export class RouteCatalog {
   async close(): Promise<void> {
     await this.#gate.close();
     await this.#loading;
+    await this.#ownerGuard?.close();
+    this.#decisions?.close();
     await Promise.all([this.#memory.close(), this.#guard?.close(), this.https?.close(), this.#probe?.close()]);
   }
 
-  #guardAddresses(): void {
-    const { addressStore: store, isPreview = false } = this.#options;
-    if (store === undefined) return;
+  #watchDecisions(): void {
+    const { decisionClient: client, isPreview = false } = this.#options;
+    if (client === undefined) return;
+    const store = new DecisionStore(client, isPreview);
+    const onChange = this.notifyChange;
     this.#holders = new AddressHolders(() => performance.now(), this.#memory.addressUsers);
     for (const name of this.#source.names()) this.#updateHolders(name);
-    this.#guard = new AddressGuard(this.#holders, { store, isPreview, onChange: this.notifyChange });
+    this.#decisions = store;
+    this.#guard = new AddressGuard(this.#holders, {
+      store,
+      lookUpUsers: (each) => lookUpUsers(client, each),
+      onChange,
+    });
+    this.#ownerGuard = new OwnerGuard(new RouteOwnership(this.#policy, this.#memory.owners), {
+      store,
+      served: this.#memory.owners.length === 0 ? this.#memory.list() : [],
+      readDeclarations: () => this.#readDeclarations(),
+      onChange,
+      onSave: (records) => this.#memory.setOwners(records),
+    });
+    void store.watch({
+      onDecisions: (decisions, isList) => {
+        this.#guard?.adopt(decisions, isList);
+        this.#ownerGuard?.adopt(decisions, isList);
+      },
+      onAccessChange: () => {
+        this.#onLoad?.();
+        if (this.#table !== undefined) onChange();
+      },
+      onError: (error) => this.#onLoad?.(error),
+    });
+  }
+
+  /** Includes rejected declarations, because another load balancer may accept them. */
+  #readDeclarations(): ((record: OwnerRecord) => boolean) | undefined {
+    if (!this.#source.hasCurrentRoutes) return undefined;
+    const declared = new Set<string>();
+    for (const name of this.#source.names()) {
+      const { claims, problems } = this.#getClaims(name);
+      for (const { route } of claims) declared.add(`${formatRouteKey(route)},${name}`);
+      for (const { route, kind } of problems) if (kind === 'rejected') declared.add(`${route.split(':')[0]},${name}`);
+    }
+    return ({ route, service }) => declared.has(`${route},${service}`);
   }
 
   #updateHolders(name: string): void {
@@ -215,7 +288,7 @@ export class RouteCatalog {
   }
 
   #buildTable(claims: ReadonlyMap<string, ServiceClaims>): RouteTable {
-    return buildRouteTable(this.#gate.filter(claims), this.#policy, this.#memory.list());
+    return buildRouteTable(this.#gate.filter(claims), this.#policy, this.#memory.list(), this.#ownerGuard?.owners);
   }
 
   #getClaims(name: string): ServiceClaims {
@@ -251,6 +324,19 @@ function summarize({ routes }: RouteTable): Pick<RoutingReport, 'retained' | 'he
   });
   const retained = routes.filter(({ instances }) => instances.length === 0).map(identify);
   return { retained: retained.slice(0, REPORTED_ITEMS_MAX), held: held.slice(0, REPORTED_ITEMS_MAX) };
+}
+
+function listContested(
+  claims: ReadonlyMap<string, ServiceClaims>,
+  owners: RouteOwners | undefined,
+): Pick<RoutingReport, 'owners'> {
+  const contested = new Map<string, string>();
+  for (const { route, service } of claims.values().flatMap((each) => each.claims)) {
+    const key = formatRouteKey(route);
+    const owner = owners?.get(key)?.service ?? service;
+    if (owner !== service && contested.size < REPORTED_OWNERS_MAX) contested.set(key, owner);
+  }
+  return contested.size === 0 ? {} : { owners: [...contested].map(([route, service]) => ({ route, service })) };
 }
 
 const isRouted = ({ claims, problems }: ServiceClaims): boolean => claims.length + problems.length > 0;

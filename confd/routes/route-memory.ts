@@ -1,22 +1,31 @@
 /**
- * Remembers each route for an hour after its last instance has left, and the users of shared addresses, also across
- * restarts.
+ * Remembers each route for an hour after its last instance has left, the owners of routes and the users of shared
+ * addresses, also across restarts.
  */
 import { readFile } from 'node:fs/promises';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { replaceStateFile } from '../../lib/files/replace-file.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
-import { isObject, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../../model/json.ts';
+import { isObject, isRecordOf, isString, isStringList, isTime, parseObjectOrEmpty } from '../../model/json.ts';
 import type { AddressUsers } from '../../model/routes/address-holders.ts';
 import type { Claim } from '../../model/routes/claims.ts';
+import type { StoredOwner } from '../../model/routes/ownership.ts';
 import { formatRoute, formatRouteKey, parseRouteOrPlaceholder } from '../../model/routes/route.ts';
-import type { RetainedRoute } from '../../model/routes/table.ts';
-
-export const RETENTION_MS = 3_600_000;
+import { RETENTION_MS, type RetainedRoute } from '../../model/routes/table.ts';
 
 interface RememberedRoute extends RetainedRoute {
   /** When the last instance left, in Unix milliseconds. */
   readonly leftMs: number | undefined;
+}
+
+function isStoredOwner(value: unknown): value is StoredOwner {
+  if (!isObject(value)) return false;
+  const { route, service, sinceMs, leftMs = 0, created, modified } = value;
+  return (
+    [route, service].every(isString) &&
+    [sinceMs, leftMs].every(isTime) &&
+    [created, modified].every(Number.isSafeInteger)
+  );
 }
 
 export class RouteMemory {
@@ -26,6 +35,7 @@ export class RouteMemory {
   readonly #saver = new ScheduledTask(() => this.#save());
   #routes = new Map<string, RememberedRoute>();
   #addressUsers: AddressUsers = {};
+  #owners: readonly StoredOwner[] = [];
   #savedText = '';
   #hasFailed = false;
 
@@ -39,7 +49,8 @@ export class RouteMemory {
   /** Never rejects. Without its file, the renderer only forgets the routes that have no instances. */
   async load(): Promise<void> {
     this.#savedText = this.#path === undefined ? '' : await readFile(this.#path, 'utf8').catch(() => '');
-    const { routes, addressUsers } = parseObjectOrEmpty(this.#savedText);
+    const { routes, addressUsers, owners } = parseObjectOrEmpty(this.#savedText);
+    if (Array.isArray(owners)) this.#owners = owners.filter(isStoredOwner);
     if (isRecordOf(addressUsers, isStringList)) this.#addressUsers = addressUsers as AddressUsers;
     for (const { route: text, service, leftMs } of Array.isArray(routes) ? routes.filter(isObject) : []) {
       const route = parseRouteOrPlaceholder(isString(text) ? text : '');
@@ -52,6 +63,15 @@ export class RouteMemory {
 
   get addressUsers(): AddressUsers {
     return this.#addressUsers;
+  }
+
+  get owners(): readonly StoredOwner[] {
+    return this.#owners;
+  }
+
+  setOwners(owners: readonly StoredOwner[]): void {
+    this.#owners = owners;
+    this.#saver.runIn(0);
   }
 
   /** The routes that had instances within the last hour. */
@@ -68,7 +88,10 @@ export class RouteMemory {
     this.#routes = new Map();
     for (const { route, service, instances } of claims) {
       const key = formatRouteKey(route);
-      const leftMs = instances.length > 0 ? undefined : (previous.get(key)?.leftMs ?? nowMs);
+      const known = previous.get(key);
+      const leftMs = instances.length > 0 ? undefined : (known?.leftMs ?? nowMs);
+      // The table has such a route only for as long as its owner's record exists.
+      if (leftMs !== undefined && (known?.service !== service || nowMs - leftMs >= RETENTION_MS)) continue;
       this.#routes.set(key, { route, service, leftMs });
       if (leftMs !== undefined) this.#expiry.runIn(leftMs + RETENTION_MS - nowMs);
     }
@@ -83,7 +106,7 @@ export class RouteMemory {
   async #save(): Promise<void> {
     if (this.#path === undefined) return;
     const routes = [...this.#routes.values()].map((each) => ({ ...each, route: formatRoute(each.route) }));
-    const text = `${JSON.stringify({ format: 1, routes, addressUsers: this.#addressUsers })}\n`;
+    const text = `${JSON.stringify({ format: 1, routes, addressUsers: this.#addressUsers, owners: this.#owners })}\n`;
     if (text === this.#savedText) return;
     try {
       await replaceStateFile(this.#path, text);

@@ -103,6 +103,7 @@ export class ServiceCatalog {
     this.routes = new RouteCatalog(this, routing, log, {
       onChange: () => this.#throttler.add([ALL_SERVICES], true),
       onProbe: () => listener.onProbe?.(),
+      onLoad: (error) => (error === undefined ? this.#notifyIfDone() : onError(error)),
     });
     this.#untaggedWarning = new UntaggedWarning((name) => this.listRecords(name), log);
     const onError = (error: RosterError): void => {
@@ -135,6 +136,10 @@ export class ServiceCatalog {
   /** Undefined while no template uses services. */
   get freshness(): Freshness | undefined {
     return this.#feeds.size === 0 && !this.nodes.isWatching ? undefined : this.#tracker.freshness;
+  }
+
+  get hasCurrentRoutes(): boolean {
+    return this.isReady(ALL_SERVICES) && this.hasDetails(ALL_SERVICES) && this.freshness?.state === 'current';
   }
 
   get holds(): HoldStatus[] {
@@ -192,6 +197,8 @@ export class ServiceCatalog {
 
   /** Throws if the routes are unknown. Treating them as absent would take every site down. */
   checkRoutes(): void {
+    if (this.routes.isLoading && this.#failure !== undefined)
+      throw new GoCallError(`cannot read the owners of the routes: ${this.#failure.message}`);
     if (!this.hasDetails(ALL_SERVICES))
       throw createPermissionError(formatDirectory(LAYOUT_ROOTS.json, ALL_SERVICES), 'cannot read the routes');
   }
@@ -324,7 +331,7 @@ export class ServiceCatalog {
   }
 
   get #isLoaded(): boolean {
-    return this.#readyFeeds.size === this.#feeds.size && !this.nodes.isLoading;
+    return this.#readyFeeds.size === this.#feeds.size && !this.nodes.isLoading && !this.routes.isLoading;
   }
 
   get #isDone(): boolean {

@@ -68,6 +68,6 @@ function findFileDoubt(node: string, template: PublishedTemplate): Omit<RouteVer
 
 const withoutOtherServices = (reason: string, service: string): string =>
   reason.replace(
-    /(?<=^the route is served by |^\S+ is assigned to ).+|(?<= belongs to )[^,]+(?=, which another user)/s,
+    /(?<=^the route belongs to ).+(?=; to move it)|(?<=^the route is served by |^\S+ is assigned to ).+|(?<= belongs to )[^,]+(?=, which another user)/s,
     (names) => ([service, 'no service'].includes(names) ? names : 'another service'),
   );

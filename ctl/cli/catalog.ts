@@ -157,7 +157,7 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/services/node-command.ts')).addNodeCommand,
   },
   {
-    commands: { route: 'Lists load balancer routes with their services and status' },
+    commands: { route: 'Lists load balancer routes with their services and status; moves them between services' },
     load: async () => (await import('../commands/services/route-command.ts')).addRouteCommand,
   },
   {

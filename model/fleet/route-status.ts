@@ -6,7 +6,7 @@ import { collectClaims, declaresRoutes, type RoutedInstance, type RouteProblem }
 import { formatRoute, formatVariant, parseRoute, parseRouteOrPlaceholder } from '../routes/route.ts';
 import { arrangeSites } from '../routes/sites.ts';
 import { buildRouteTable, isPlaceholder, type RouteTable } from '../routes/table.ts';
-import type { RoutingReport } from '../routing-report.ts';
+import { REPORTED_OWNERS_MAX, type RoutingReport } from '../routing-report.ts';
 import type { ServiceState } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { ServiceRoutes } from '../traffic/records.ts';
@@ -102,6 +102,11 @@ function formatId({ route: text, service }: Declaration): string {
 const UNREAD_SERVICES: RouteDoubt = {
   state: 'unknown',
   reason: 'some services cannot be read, and they may declare the same routes',
+};
+
+const UNREPORTED_OWNER: RouteDoubt = {
+  state: 'unknown',
+  reason: `a renderer reports the owners of only ${REPORTED_OWNERS_MAX} routes that several services declare`,
 };
 
 /** Sorted by route and service. With `only`, returns the routes of that service. */
@@ -230,8 +235,8 @@ export function mayHaveRoutes(
   { name, instances }: Pick<ServiceStatus, 'name' | 'instances'>,
   files: readonly ReportedFile[],
 ): boolean {
-  const isReported = ({ retained, held }: RoutingReport) =>
-    [...retained, ...held].some(({ service }) => service === name);
+  const isReported = ({ retained, held, owners = [] }: RoutingReport) =>
+    [...retained, ...held, ...owners].some(({ service }) => service === name);
   return (
     instances.some(({ instance }) => instance?.routes !== undefined) ||
     files.some(({ record }) => record?.routing !== undefined && isReported(record.routing))
@@ -268,10 +273,19 @@ function evaluateRouting(
     const route = parseRouteOrPlaceholder(text);
     return route === undefined ? [] : { route, service };
   });
-  const table = buildRouteTable(claims, policy, retained);
-  return describeTable(
+  const owners = new Map(routing.owners?.map((owner) => [owner.route, owner]));
+  const table = buildRouteTable(claims, policy, retained, owners);
+  const findings = describeTable(
     { routes: table.routes, problems: [...table.problems, ...arrangeSites(table, policy).problems] },
     routing,
+  );
+  if (owners.size < REPORTED_OWNERS_MAX) return findings;
+  const toKey = ({ route }: Declaration): string => route.replace(/:.*/s, '');
+  const contested = new Set(findings.filter(({ state }) => state === 'conflict').map(toKey));
+  return findings.map((each) =>
+    contested.has(toKey(each)) && !owners.has(toKey(each))
+      ? { route: each.route, service: each.service, ...UNREPORTED_OWNER }
+      : each,
   );
 }
 

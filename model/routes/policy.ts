@@ -55,7 +55,11 @@ export function findOwners(policy: RoutePolicy, host: string): readonly string[]
 }
 
 /** Returns the reason that the policy rejects the route, or undefined if it allows it. */
-export function findRouteRejection(policy: RoutePolicy, service: string, { host }: Route): string | undefined {
+export function findRouteRejection(
+  policy: RoutePolicy,
+  service: string,
+  { host }: Pick<Route, 'host'>,
+): string | undefined {
   if (host === '' && !policy.allowHostless) return 'a route without a host requires --allow-hostless-routes';
   const owners = findOwners(policy, host);
   if (owners === undefined || owners.includes(service)) return undefined;

@@ -1,11 +1,12 @@
 /** Decides which service gets each route. Renderers and `rosterctl` reach the same result from the same records. */
+import { shell } from '../../core/util/shell-words.ts';
 import { compareCodeUnits } from '../grouping.ts';
 import type { RoutePolicy } from '../routing-report.ts';
 import type { Claim, RouteProblem, ServiceClaims } from './claims.ts';
 import { admitFairly, type Demand } from './fair-share.ts';
 import { isProtected } from './options.ts';
 import { findAssignedDomain, findRouteRejection } from './policy.ts';
-import { formatRoute, formatRouteKey, type Route, toWildcard } from './route.ts';
+import { formatRoute, formatRouteKey, parseRouteOrPlaceholder, type Route, toWildcard } from './route.ts';
 import { estimateShares, sumWeights } from './upstream.ts';
 
 /**
@@ -16,6 +17,12 @@ export const TABLE_COST_MAX = 60_000;
 export const ROUTE_COST = 10;
 /** Options need more text. */
 const OPTIONS_COST = 30;
+
+/** How long a route stays with a service that no longer declares it. */
+export const RETENTION_MS = 3_600_000;
+
+/** Keyed by host and path. */
+export type RouteOwners = ReadonlyMap<string, { readonly service: string }>;
 
 /** A route whose last instance has left. It answers 503, so that its requests do not reach a shorter route. */
 export interface RetainedRoute {
@@ -29,10 +36,12 @@ export interface RouteTable {
   readonly problems: readonly RouteProblem[];
 }
 
+/** `owners` must be permitted by `policy`. */
 export function buildRouteTable(
   services: Iterable<ServiceClaims>,
   policy: RoutePolicy,
   retained: Iterable<RetainedRoute> = [],
+  owners: RouteOwners = new Map(),
 ): RouteTable {
   const all = [...services];
   const problems = all.flatMap((each) => each.problems);
@@ -41,13 +50,21 @@ export function buildRouteTable(
   for (const claim of rankClaims(claims)) {
     const key = formatRouteKey(claim.route);
     const winner = winners.get(key);
-    if (winner === undefined) winners.set(key, claim);
-    else if (!isPlaceholder(claim)) problems.push(describeProblem(claim, 'conflict', describeConflict(winner, claim)));
+    const owner = owners.get(key)?.service ?? claim.service;
+    if (owner === claim.service && winner === undefined) winners.set(key, claim);
+    else if (isPlaceholder(claim)) continue;
+    else if (owner !== claim.service) problems.push(describeProblem(claim, 'conflict', describeOwner(owner, claim)));
+    else if (winner !== undefined) problems.push(describeProblem(claim, 'conflict', describeConflict(winner, claim)));
   }
   for (const { route, service } of retained) {
     const key = formatRouteKey(route);
     if (winners.has(key) || findRouteRejection(policy, service, route) !== undefined) continue;
-    winners.set(key, { route, service, instances: [], usable: [] });
+    if (service === (owners.get(key)?.service ?? service))
+      winners.set(key, { route, service, instances: [], usable: [] });
+  }
+  for (const [key, { service }] of owners) {
+    const route = winners.has(key) ? undefined : parseRouteOrPlaceholder(key);
+    if (route !== undefined) winners.set(key, { route, service, instances: [], usable: [] });
   }
   const admitted = admitClaims([...winners.values()], TABLE_COST_MAX, (claim) => toDemand(claim, policy));
   for (const claim of winners.values()) {
@@ -63,7 +80,10 @@ export function buildRouteTable(
 /** Whether the claim only keeps the requests for an invalid declaration away from other routes. */
 export const isPlaceholder = ({ route }: Pick<Claim, 'route'>): boolean => route.options?.isInvalid === true;
 
-/** Claims with usable instances come first and placeholders last. Among equals, the oldest registration wins. */
+/**
+ * Decides among an owner's variants of a route, and among services if it has no owner. Claims with usable instances come
+ * first and placeholders last. Among equals, the oldest registration wins.
+ */
 function rankClaims(claims: readonly Claim[]): Claim[] {
   const ranked = claims.map((claim) => {
     const isUsable = claim.usable.length > 0;
@@ -74,6 +94,11 @@ function rankClaims(claims: readonly Claim[]): Claim[] {
   });
   ranked.sort((a, b) => a.rank - b.rank || a.created - b.created || compareCodeUnits(a.name, b.name));
   return ranked.map(({ claim }) => claim);
+}
+
+function describeOwner(owner: string, { route, service }: Claim): string {
+  const command = shell`rosterctl route move ${[formatRouteKey(route), service]}`;
+  return `the route belongs to ${owner}; to move it, run: ${command}`;
 }
 
 function describeConflict(winner: Claim, loser: Claim): string {

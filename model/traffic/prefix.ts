@@ -2,3 +2,5 @@
 import { SYSTEM_PREFIX } from '../prefixes.ts';
 
 export const TRAFFIC_PREFIX = `${SYSTEM_PREFIX}traffic/`;
+/** What the load balancers must agree on. It takes the place of a service, whose name is never empty. */
+export const DECISIONS_PREFIX = `${TRAFFIC_PREFIX}/`;

@@ -93,7 +93,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'lib/formats': ['lib/text', ...BASIC_LIBRARIES, 'core/util'],
   'lib/formats/schema': ['lib/formats', 'core/util'],
   // Records that components exchange through the store. The web console uses them too.
-  model: [],
+  model: ['core/util/shell-words.ts'],
 
   // Shared by the client and the server.
   'lib/grpc/framing': ['core/errors.ts'],

@@ -1,4 +1,4 @@
-/** Detects load balancers that may not publish failing requests, and users that may not read them, for `doctor`. */
+/** Detects load balancers that may not write route owners and failing requests, and users that may not read them, for `doctor`. */
 import { prefixRange } from '../../../client/kv/key.ts';
 import { hasCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -60,7 +60,7 @@ async function checkPublishers(
     .filter(({ node }) => files.some((file) => file.node === node && hasRoutes(file)))
     .map(({ name }) => name);
   if (names.length === 0) return [];
-  const text = `load balancers do not report failing requests, which requires write permission on ${TRAFFIC_PREFIX}`;
+  const text = `load balancers do not record route owners or report failing requests, which requires write permission on ${TRAFFIC_PREFIX}`;
   const remedy = `Run ${GRANT_COMMAND}, where ${GRANT_USER}. They report within a minute.`;
   return [{ severity: 'warning', text: `${text}: ${formatNameList(names)}`, remedy }];
 }

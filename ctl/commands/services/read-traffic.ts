@@ -4,8 +4,7 @@ import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
 import { buildTraffic, type ServiceFinding, type Traffic } from '../../../model/fleet/traffic.ts';
 import { describeFinding } from '../../../model/traffic/finding-text.ts';
-import { ADDRESS_USERS_PREFIX } from '../../../model/traffic/address-record.ts';
-import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
+import { DECISIONS_PREFIX, TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
 import { type Finding, parseTrafficRecord } from '../../../model/traffic/records.ts';
 import type { Context } from '../../context/context.ts';
 import { listReadablePrefixes } from '../../queries/own-permissions.ts';
@@ -17,8 +16,7 @@ export interface ReadableTraffic extends Traffic {
 }
 
 export async function readTraffic(context: Context, service?: string): Promise<ReadableTraffic> {
-  const parse = (key: string, text: string) =>
-    key.startsWith(ADDRESS_USERS_PREFIX) ? [] : parseTrafficRecord(key, text);
+  const parse = (key: string, text: string) => (key.startsWith(DECISIONS_PREFIX) ? [] : parseTrafficRecord(key, text));
   const read = (prefix: string) => readRecords(context, prefix, parse).then((found) => found.flat(), ignoreDenial);
   const whole = await read(service === undefined ? TRAFFIC_PREFIX : `${TRAFFIC_PREFIX}${service}/`);
   const parts = whole || service !== undefined ? [] : await listReadablePrefixes(context, TRAFFIC_PREFIX);

@@ -6,6 +6,7 @@ import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
 import type { Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { checkNames, formatNameList, isJson, quote } from './format.ts';
+import { moveRoute } from './move-route.ts';
 import {
   type FleetView,
   findService,
@@ -20,9 +21,8 @@ import { printRoutes, routeToJson } from './route-table.ts';
 import { STATUS_SOURCES } from './show.ts';
 
 export function addRouteCommand(program: Command, context: Context): void {
-  program
-    .command('route')
-    .description('Lists the routes that services declare')
+  const route = program.command('route').description('Lists the routes that services declare, and moves them');
+  route
     .command('list [service]')
     .description('Lists routes with their services and status')
     .addHelpText(
@@ -30,6 +30,17 @@ export function addRouteCommand(program: Command, context: Context): void {
       "\nA route is active only if a renderer that runs with --publish confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. The status also shows whether the host's\ncertificate is pending or has a problem. Exits with code 0 whatever the status.\n\nExample:\n  $ rosterctl route list shop",
     )
     .action((service: string | undefined) => showRoutes(context, service));
+  route
+    .command('move <route> <service>')
+    .description('Gives a route to another service that declares it')
+    .option('--force', 'move the route even if the service has no healthy instance')
+    .addHelpText(
+      'after',
+      '\nA route stays with its owner until you move it, or until the owner has not\ndeclared it for an hour. The route is a host and path; its options are ignored.\n\nExample:\n  $ rosterctl route move shop.example.com shop-v2',
+    )
+    .action((text: string, service: string, { force = false }: { force?: boolean }) =>
+      moveRoute(context, text, service, force),
+    );
 }
 
 async function showRoutes(context: Context, service: string | undefined): Promise<void> {

@@ -3,10 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Client } from '../../../client/index.ts';
+import { del, guarded, unchanged } from '../../../client/kv/txn.ts';
 import { AddressGuard, REFRESH_MS } from '../../../confd/routes/address-guard.ts';
 import { rosterError } from '../../../core/errors.ts';
+import type { RequestOp } from '../../../core/wire/messages.ts';
 import type { CatalogInstance } from '../../../model/holds/tracked-instance.ts';
 import { ADDRESS_GRACE_MS, AddressHolders } from '../../../model/routes/address-holders.ts';
+import { ADDRESS_USERS_PREFIX } from '../../../model/traffic/address-record.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { TestProcess } from '../../e2e/discovery/harness.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
@@ -76,7 +79,7 @@ it("no renderer serves a route to another user's address, and route list says wh
   await expect.poll(first, POLL).toBe('blog.test=2 shop.test= sneak.test= ');
   const early = startRenderer('lb3');
   await expect.poll(early, POLL).toContain('sneak');
-  expect(early()).toBe('blog.test=2 sneak.test= ');
+  expect(early()).toBe('blog.test=2 shop.test= sneak.test= ');
   await ann('shop', 1, { routes: ['shop.test'] });
   await expect.poll(first, POLL).toBe('blog.test=2 shop.test=1 sneak.test= ');
   const second = startRenderer('lb2');
@@ -102,8 +105,8 @@ it('a failed lookup keeps the known users, and does not hold up the render', asy
   const lookUpUsers = async (instances: readonly CatalogInstance[]) =>
     instances.some(({ modified }) => modified > 1) ? fail() : instances.map(({ name }) => name);
   const holders = new AddressHolders<CatalogInstance>(() => 0);
-  const store = { lookUpUsers, list: fail, write: fail, delete: fail };
-  const guard = new AddressGuard(holders, { store, isPreview: false, onChange: () => {} });
+  const store = { write: async () => 'failed' as const };
+  const guard = new AddressGuard(holders, { store, lookUpUsers, onChange: () => {} });
   onTestFinished(() => guard.close());
   holders.update('a', [create('a', 1, 1)]);
   await guard.load();
@@ -115,42 +118,42 @@ it('a failed lookup keeps the known users, and does not hold up the render', asy
   }
 });
 
+const RECORD = { key: `${ADDRESS_USERS_PREFIX}10.0.0.1:1`, text: '{"users":["a"]}', created: 1, modified: 1 };
+
 it('deletes the record of an address that has been unused for a minute', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const records = new Map([['10.0.0.1:1', { users: ['a'], revision: 1 }]]);
-  const store = {
-    lookUpUsers: async () => ['a'],
-    list: async () => new Map(records),
-    write: async () => false,
-    delete: async (address: string) => records.delete(address),
+  const written: RequestOp[] = [];
+  const write = async (operations: readonly RequestOp[]) => {
+    written.push(...operations);
+    return 'sent' as const;
   };
   const holders = new AddressHolders<CatalogInstance>(() => Date.now());
-  const guard = new AddressGuard(holders, { store, isPreview: false, onChange: () => {} });
+  const guard = new AddressGuard(holders, { store: { write }, lookUpUsers: async () => ['a'], onChange: () => {} });
   onTestFinished(() => guard.close());
+  guard.adopt([RECORD], true);
   for (const instances of [[create('a', 1, 1)], []]) {
     holders.update('a', instances);
     await guard.load();
   }
   await vi.advanceTimersByTimeAsync(ADDRESS_GRACE_MS - REFRESH_MS);
-  expect(records.size).toBe(1);
+  expect(written).toEqual([]);
   await vi.advanceTimersByTimeAsync(2 * REFRESH_MS);
-  expect(records.size).toBe(0);
+  expect(written).toEqual([guarded(unchanged(RECORD.key, 1), del(RECORD.key))]);
 });
 
-it('reads the records again if the first read has failed', async () => {
+it('follows a decision that another load balancer records later', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const records = new Map([['10.0.0.1:1', { users: ['a'], revision: 1 }]]);
-  const list = vi.fn(async () => records).mockRejectedValueOnce(rosterError('NoLeader'));
-  const store = { lookUpUsers: async () => ['b'], list, write: async () => true, delete: async () => {} };
+  const store = { write: async () => 'sent' as const };
   const holders = new AddressHolders<CatalogInstance>(() => Date.now());
   const onChange = vi.fn();
-  const guard = new AddressGuard(holders, { store, isPreview: false, onChange });
+  const guard = new AddressGuard(holders, { store, lookUpUsers: async () => ['b'], onChange });
   onTestFinished(() => guard.close());
   holders.update('b', [create('b', 1, 1)]);
   await guard.load();
-  await vi.advanceTimersByTimeAsync(REFRESH_MS);
+  guard.adopt([RECORD], false);
+  await vi.advanceTimersByTimeAsync(1);
   expect(guard.taken).toMatchObject([{ service: 'b' }]);
   expect(onChange).toHaveBeenCalled();
 });

@@ -1,9 +1,10 @@
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { RETENTION_MS, RouteMemory } from '../../../confd/routes/route-memory.ts';
+import { RouteMemory } from '../../../confd/routes/route-memory.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import { collectClaims } from '../../../model/routes/claims.ts';
 import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
+import { RETENTION_MS } from '../../../model/routes/table.ts';
 import { MARKERS_PREFIX, serializeMarker } from '../../../model/services/hold-marker.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 

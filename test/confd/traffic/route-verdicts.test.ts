@@ -16,9 +16,11 @@ const declare = (service: string, created: number, routes: string[]) =>
 const table = buildRouteTable(
   [
     declare('rival', 1, ['taken.test', 'rival.test']),
-    declare('shop', 2, ['shop.test', 'taken.test', 'secret.test', 'slow.test']),
+    declare('shop', 2, ['shop.test', 'taken.test', 'secret.test', 'slow.test', 'owned.test']),
   ],
   policy,
+  [],
+  new Map([['owned.test', { service: 'rival' }]]),
 );
 const routing = {
   policy,
@@ -43,6 +45,7 @@ it.for<[Partial<PublishedTemplate>, string, string]>([
       'shop.test': served,
       'slow.test': probed,
       'taken.test': 'conflict',
+      'owned.test': 'conflict',
       'secret.test': 'rejected',
     });
     expect(JSON.stringify(verdicts)).not.toMatch(/rival|ally/);

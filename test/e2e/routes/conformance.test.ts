@@ -6,6 +6,7 @@ import { Agent } from 'node:http';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { moveOwner } from '../../../client/kv/route-owners.ts';
 import { WebSocket } from 'ws';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import * as oracle from '../../model/routes/oracle.ts';
@@ -164,7 +165,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     await balancer.register('new/1', ['a.localhost/api']);
     await balancer.start();
     expect(await balancer.ask('a.localhost', '/api')).toBe('old');
-    await balancer.client.delete('/catalog/old/1');
+    expect(await moveOwner(balancer.client, 'a.localhost/api', 'new')).toBeDefined();
     const answers = new Set<unknown>();
     await eventually(async () => answers.add(await balancer.ask('a.localhost', '/api'))).toContain('new');
     expect([...answers].filter((answer) => answer !== 'old')).toEqual(['new']);

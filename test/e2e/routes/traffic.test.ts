@@ -54,8 +54,8 @@ function run(program: string, args: readonly string[], context: TestContext): vo
 async function readFindings({ client }: Balancer): Promise<Record<string, Finding & { revision: number }>> {
   const { kvs } = await client.getPrefix(TRAFFIC_PREFIX);
   const entries = kvs.flatMap(({ key, value, mod_revision: revision }) => {
-    const record = parseTrafficRecord(key, Buffer.from(value).toString())!;
-    return record.kind === 'finding'
+    const record = parseTrafficRecord(key, Buffer.from(value).toString());
+    return record?.kind === 'finding'
       ? [[`${record.service}/${record.finding.instance ?? ''}`, { ...record.finding, revision }]]
       : [];
   });
@@ -65,9 +65,9 @@ async function readFindings({ client }: Balancer): Promise<Record<string, Findin
 /** Keyed by service. */
 async function readCounted({ client }: Balancer): Promise<Record<string, unknown>> {
   const { kvs } = await client.getPrefix(TRAFFIC_PREFIX);
-  const records = kvs.map(({ key, value }) => parseTrafficRecord(key, Buffer.from(value).toString())!);
+  const records = kvs.map(({ key, value }) => parseTrafficRecord(key, Buffer.from(value).toString()));
   return Object.fromEntries(
-    records.flatMap((each) => (each.kind === 'routes' ? [[each.service, each.isCounted]] : [])),
+    records.flatMap((each) => (each?.kind === 'routes' ? [[each.service, each.isCounted]] : [])),
   );
 }
 

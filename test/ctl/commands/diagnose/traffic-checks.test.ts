@@ -85,7 +85,9 @@ it.for(['user', 'pool'])('tells how to let the %s of a load balancer publish', a
   const publish = () => runAs(token, `put ${key} {"node":"lb-1","routes":[]}`);
   expect((await publish()).stderr).toContain('permission denied');
   const [warning = ''] = await diagnose();
-  expect(warning).toMatch(/^Warning: load balancers do not report failing requests, .*: lb-1\. Run /);
+  expect(warning).toMatch(
+    /^Warning: load balancers do not record route owners or report failing requests, .*: lb-1\. Run /,
+  );
   await succeed(/Run rosterctl (.*?),/.exec(warning)![1]!.replace('USER', user));
   expect((await publish()).code).toBe(0);
   expect(await diagnose()).toEqual([]);
