@@ -4,6 +4,7 @@
  */
 import { RELOAD_BUGS } from './reloads/bugs.ts';
 import { ROLLOUT_BUGS } from './rollouts/bugs.ts';
+import { ROUTE_BUGS } from './routes/bugs.ts';
 import type { Bug } from './task.ts';
 
 const OUTAGE_BUGS: readonly Bug[] = [
@@ -329,7 +330,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
 ];
 
-export const BUGS: readonly Bug[] = [...OUTAGE_BUGS, ...ROLLOUT_BUGS, ...RELOAD_BUGS];
+export const BUGS: readonly Bug[] = [...OUTAGE_BUGS, ...ROLLOUT_BUGS, ...RELOAD_BUGS, ...ROUTE_BUGS];
 
 export function findBug(name: string): Bug {
   const bug = BUGS.find((candidate) => candidate.name === name);

@@ -7,7 +7,7 @@ import { SCENARIOS, type Task } from './task.ts';
 
 const USAGE = `Usage: npm run sim:outages -- [FLAGS]
 
-  --scenario S   outages (default), rollouts or reloads
+  --scenario S   outages (default), rollouts, reloads or routes
   --seeds N      Run N seeds (default: 20)
   --from S       Start at seed S (default: 1)
   --seed S       Run one seed and print its timeline

@@ -54,6 +54,12 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
+  it('finds no violations in the first route seeds', async () => {
+    const seeds = byTier({ ci: 25, soak: 300 });
+    const result = await simulate('--scenario', 'routes', '--seeds', String(seeds));
+    expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
+  });
+
   it.runIf(TIER === 'soak')(
     'needs at most 12 times as many requests to roll out to 10 times as many instances',
     async () => {
@@ -75,7 +81,9 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
 
   // One bug from each scenario shows that the simulator can fail.
   const bugs = BUGS.filter(
-    ({ name }) => TIER === 'soak' || ['keeps-replaced', 'full-store-restarts-all', 'skips-check'].includes(name),
+    ({ name }) =>
+      TIER === 'soak' ||
+      ['keeps-replaced', 'full-store-restarts-all', 'skips-check', 'owners-stay-local'].includes(name),
   );
   it.each(bugs)('detects the $name bug with the $checker check', async ({ name, checker }) => {
     const { code, output } = await simulate('--bug', name, '--seeds', '50');

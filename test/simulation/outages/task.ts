@@ -1,8 +1,8 @@
 /** Messages exchanged between a worker and its parent. */
 import type { Patch } from '../cluster/patch-loader.ts';
 
-/** `outages` checks instance lists; `rollouts` checks rolling restarts; `reloads` checks the renderer. */
-export const SCENARIOS = ['outages', 'rollouts', 'reloads'] as const;
+/** `outages` checks instance lists; `rollouts` checks rolling restarts; `reloads` checks the renderer; `routes` checks route ownership. */
+export const SCENARIOS = ['outages', 'rollouts', 'reloads', 'routes'] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
 export interface Task {

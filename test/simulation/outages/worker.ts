@@ -34,6 +34,7 @@ installPlatform();
 const loaders = {
   outages: () => import('./scenario.ts'),
   rollouts: () => import('./rollouts/scenario.ts'),
+  routes: () => import('./routes/scenario.ts'),
   reloads: () => import('./reloads/scenario.ts'),
 };
 const { run } = await loaders[scenario as Scenario]();
