@@ -63,7 +63,7 @@ it.each([
   [true, []],
 ])('a one-time run records the owners unless it is a preview: %s', async (isPreview, owners) => {
   await fixture.createRenderer(await prepare(fixture.client, { isPreview })).once(new AbortController().signal);
-  expect([await readOutput(), await listOwners()]).toEqual(['a.com=1 ', owners]);
+  expect([readOutput(), await listOwners()]).toEqual(['a.com=1 ', owners]);
 });
 
 it('renders no route until it has read the owners', async () => {
@@ -73,8 +73,8 @@ it('renders no route until it has read the owners', async () => {
   for (let count = 0; count < 3; count++) failRead.mockRejectedValueOnce(rosterError('NoLeader'));
   interceptReads(failRead);
   fixture.start(options);
-  await expect.poll(readOutput, POLL).toBe('a.com=2 ');
-  expect(fixture.renders).toHaveLength(1);
+  await expect.poll(() => fixture.renders, POLL).not.toEqual([]);
+  expect([readOutput(), fixture.renders.length]).toEqual(['a.com=2 ', 1]);
 });
 
 it('a one-time run fails if it cannot read the owners', async () => {

@@ -15,6 +15,7 @@ import { put } from '../../../client/kv/txn.ts';
 import type { ProxyName } from '../../../confd/proxies/proxies.ts';
 import { PUBLISHED_PREFIX, type PublishedTemplate, parsePublishedTemplate } from '../../../model/renderer-report.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
+import { OWNERS_PREFIX } from '../../../model/routes/owner-record.ts';
 import { type EmbeddedStore, startEmbedded } from '../../support/embedded.ts';
 import { freePort } from '../../support/ports.ts';
 import { COMPILE_CACHE_ENV, rosterMain } from '../../support/roster.ts';
@@ -191,7 +192,7 @@ export class Balancer {
 
   async clear(): Promise<void> {
     await this.stopRenderer();
-    await this.client.delete('/catalog/', { prefix: true });
+    for (const prefix of ['/catalog/', OWNERS_PREFIX]) await this.client.delete(prefix, { prefix: true });
   }
 
   /** Waits until the renderer confirms that the proxy serves everything that was written before. */

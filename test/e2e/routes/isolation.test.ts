@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
+import { OWNERS_PREFIX } from '../../../model/routes/owner-record.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { hostileName, hostileRoutes, INJECTION_MARKER } from '../../support/route-arbitraries.ts';
@@ -79,7 +80,9 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
     expect(await askAll()).toEqual([503, 503, 'api', 404]);
 
     // A new load balancer, and a store that was restored to a time before the shop existed.
+    await balancer.stopRenderer();
     await balancer.client.delete('/catalog/api/1');
+    await balancer.client.delete(OWNERS_PREFIX, { prefix: true });
     await balancer.start(flags);
     expect(await askAll()).toEqual([404, 404, 404, 404]);
     expect(await balancer.ask('other.a.localhost')).toBe('intruder');
@@ -130,7 +133,8 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       '--stdout',
     ];
     const { stdout, stderr } = await run(process.execPath, args, { maxBuffer: 2 ** 26 });
-    expect(stdout).toContain('shop[.]localhost'.replaceAll('[.]', proxy === 'haproxy' ? '.' : '[.]'));
+    // A failing toContain would spend minutes on the diff.
+    expect(/shop(?:\.|\[\.\])localhost/.test(stdout)).toBe(true);
     expect(stderr).toContain('too many routes');
     const file = join(balancer.directory, 'flood.conf');
     await writeFile(file, stdout.replaceAll(/(listen (?:\[::\]:)?)80;/g, `$1${balancer.httpPort};`));

@@ -64,7 +64,7 @@ it.skipIf(!hasCommit(COMMIT))('the service that 0.5.0 served owns the route, wit
   const readAll = () => [upgraded, added, plain].map(({ read }) => read());
   await expect.poll(readAll, POLL).toEqual(['a.test=1', 'a.test=1', 'a.test=2']);
   const list = async () => (await ctl('route list shop -w json')).stdout;
-  await expect.poll(list, POLL).toContain('"status":"active on lb1, lb2; conflict on lb3"');
+  await expect.poll(list, POLL).toContain('"status":"active on lb1 and lb2; conflict on lb3"');
   expect((await ctl('doctor')).stdout).toMatch(/record route owners.*lb3.*--preset\s+load-balancer/s);
 
   expect(await ctl('route move a.test staging')).toMatchObject({ code: 0, stderr: expect.stringContaining('lb3') });
