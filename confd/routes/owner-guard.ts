@@ -8,7 +8,9 @@ import { OWNERS_PREFIX, type OwnerRecord, parseOwnerRecord } from '../../model/r
 import type { Decision, DecisionStore } from './decision-store.ts';
 
 /** After a write that the watch has not confirmed, and while the catalog is stale. */
-export const RETRY_MS = 5_000;
+const RETRY_MS = 5_000;
+/** A review visits every record, so renders that change no owner share one. */
+const REVIEW_DELAY_MS = 1_000;
 const DENIED_WRITE_RETRY_MS = 60_000;
 
 export interface OwnerGuardOptions {
@@ -61,9 +63,9 @@ export class OwnerGuard {
     // A renderer that cannot read the records would never learn of a move.
     if (this.#options.store.state === 'readable')
       this.#ownership.claim(routes.filter(({ instances }) => instances.length > 0));
+    this.#reviewTask.runIn(this.#applied === this.owners ? REVIEW_DELAY_MS : 0);
     this.#applied = this.owners;
     this.#save();
-    this.#reviewTask.runIn(0);
   }
 
   /** A one-time run records its owners here. */
