@@ -23,8 +23,8 @@ export const ROUTE_BUGS: readonly Bug[] = [
     'ownership',
     ['removeInstances', 'replaceBalancers'],
     'confd/routes/owner-guard',
-    'changes.length === 0',
-    'true',
+    'if (changes.length === 0)',
+    'if (true)',
   ),
   plant(
     'restore-undoes-move',
