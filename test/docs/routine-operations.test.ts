@@ -16,7 +16,7 @@ import { TIER } from '../support/tier.ts';
 import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { parseCommandBlocks, readPage } from './pages.ts';
 
-const POLL_OPTIONS = { timeout: 40000, interval: 250 };
+const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 250 };
 const DEPLOY_SCRIPT = fileURLToPath(new URL('../../examples/routes/deploy.sh', import.meta.url));
 const MEMBER = '10.0.0.1';
 const BALANCERS: Record<ProxyName, string> = { caddy: '10.0.0.4', nginx: '10.0.0.5', haproxy: '10.0.0.6' };

@@ -60,7 +60,6 @@ export interface OverrideChange {
 
 export const AGENT_MAINTENANCE_HINT = 'end it on that node, for example with "consul maint -disable [-service ID]"';
 
-
 const staysOutOfService = ({ after, drainedNode }: OverrideResult): boolean =>
   after.state !== undefined || drainedNode !== undefined;
 

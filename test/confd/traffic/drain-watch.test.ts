@@ -9,7 +9,7 @@ afterEach(() => void vi.useRealTimers());
 function start(canCount = true) {
   const state = { open: 0, polls: 0, changes: 0 };
   const watch = new DrainWatch(
-    () => void state.changes++,
+    () => state.changes++,
     async () => {
       state.polls++;
       return canCount ? (ip, port) => (ip === '10.0.0.7' && port === 80 ? state.open : 0) : undefined;

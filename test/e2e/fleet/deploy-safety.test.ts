@@ -182,7 +182,7 @@ describe('service and node commands', () => {
   it('clear a node drain for instances that move to another node, and keep their other overrides', ({ expect }) =>
     withDeployment(async (deployment) => {
       const services = ['x', 'y', 'z'].map((id, at) => ({ name: 'web', id, port: 81 + at }));
-      const first = await deployment.startAgent('a', services);
+      const first = await deployment.startAgent('a', services, ['--on-stop=release']);
       for (const line of ['service weight web x 5', 'service drain web y', 'node drain a --force'])
         await deployment.ctl(line);
       await first.stop();

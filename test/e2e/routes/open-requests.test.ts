@@ -27,7 +27,7 @@ it.concurrent.for(PROXY_NAMES)(
     /** Opens a response that sends a byte every 100 ms, and then marks its instance as draining, as an agent would. */
     async function openResponse(name: string, options: string) {
       const server = createServer().listen(0, '127.0.0.1');
-      onTestFinished(() => void server.close().closeAllConnections());
+      onTestFinished(() => server.close().closeAllConnections());
       await once(server, 'listening');
       const instance = {
         ip: '127.0.0.1',
