@@ -1,8 +1,8 @@
 /** The probes that run without being configured: for a wrapped command's port, and for an instance with routes. */
 import { BlockList, connect, isIPv6 } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { coversAddress, readListeners, type TcpEndpoint } from '../lib/net/listeners.ts';
 import { findLocalError } from '../lib/net/local-errors.ts';
+import { coversAddress, readListeners, type TcpEndpoint } from '../lib/net/tcp-table.ts';
 import { formatEndpoint } from '../model/services/instance.ts';
 import { InconclusiveResult, type Probe } from './check.ts';
 import { tcpProbe } from './probes.ts';

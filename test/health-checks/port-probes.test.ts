@@ -12,7 +12,7 @@ import {
   refusalProbe,
 } from '../../health-checks/port-probes.ts';
 import { resolveAnyAddress } from '../../health-checks/resolver.ts';
-import type { TcpEndpoint } from '../../lib/net/listeners.ts';
+import type { TcpEndpoint } from '../../lib/net/tcp-table.ts';
 
 const judge = (probe: Probe): Promise<string> =>
   probe.run(10_000).then(
