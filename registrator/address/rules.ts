@@ -132,7 +132,8 @@ function applyRule(bindings: PortBindings, rule: AddressRule, context: AddressCo
 
 /**
  * Pairs each published port with a configured address. Ports published on loopback are included only if that address is
- * also a loopback address or `allowLoopback` is set.
+ * also a loopback address or `allowLoopback` is set. Docker numbers the ports of each address separately, so a port on
+ * another address can lead to another container. Such a port is used only as a last resort, for address translation.
  */
 function listFixedIpBindings(
   published: readonly SocketAddress[],
@@ -140,7 +141,10 @@ function listFixedIpBindings(
   { allowLoopback }: AddressContext,
 ): SocketAddress[] {
   const reachable = published.filter((place) => allowLoopback || isLoopback(ip) || !isLoopback(place.ip));
-  return [...new Set(reachable.map(({ port }) => port))].sort((a, b) => a - b).map((port) => ({ ip, port }));
+  const sameFamily = reachable.filter((place) => place.ip === '' || isIPv6(place.ip) === isIPv6(ip));
+  const covering = sameFamily.filter((place) => place.ip === ip || isWildcard(place.ip));
+  const closest = [covering, sameFamily].find(({ length }) => length > 0) ?? reachable;
+  return [...new Set(closest.map(({ port }) => port))].sort((a, b) => a - b).map((port) => ({ ip, port }));
 }
 
 /**
