@@ -1,7 +1,7 @@
 /** The probes that run without being configured: for a wrapped command's port, and for an instance with routes. */
-import { BlockList, connect, isIPv6 } from 'node:net';
-import { networkInterfaces } from 'node:os';
+import { connect } from 'node:net';
 import { findLocalError } from '../lib/net/local-errors.ts';
+import { findUnusedAddress, locateAddress } from '../lib/net/interfaces.ts';
 import { coversAddress, readListeners, type TcpEndpoint } from '../lib/net/tcp-table.ts';
 import { formatEndpoint } from '../model/services/instance.ts';
 import { InconclusiveResult, type Probe } from './check.ts';
@@ -37,8 +37,8 @@ export interface ProbeNetwork {
   /** A connection that the peer closes within `holdMs`, without sending anything, counts as refused. */
   connect(address: TcpEndpoint, timeoutMs: number, holdMs: number): Promise<ConnectOutcome>;
   readListeners(pid?: number): Promise<readonly TcpEndpoint[] | undefined>;
-  /** `own` is an address of this host, and `attached` is another address in the subnet of one of its interfaces. */
-  locate(ip: string): 'own' | 'attached' | 'remote';
+  readonly locate: typeof locateAddress;
+  readonly findUnusedAddress: typeof findUnusedAddress;
 }
 
 /**
@@ -48,6 +48,8 @@ export interface ProbeNetwork {
 export const PROXY_HOLD_MS = { admission: 1_000, healthy: 10 } as const;
 /** A container that has been running for this long when it is first probed may be serving behind a firewall. */
 export const NEW_CONTAINER_MS = 300_000;
+/** This host's own firewall rejects a connection at once. */
+const LOCAL_REJECT_MS = 50;
 
 /** Fails only if nothing listens. The result is inconclusive if the agent may merely be unable to reach the instance. */
 export function refusalProbe(
@@ -75,11 +77,20 @@ export function refusalProbe(
     return published === 'unknown' ? direct : published;
   }
 
+  /** Only a firewall refuses a connection to an address that no one has. */
+  async function isFirewalled(): Promise<boolean> {
+    const [unused] = ownAddresses.flatMap(({ ip, port }) => {
+      const found = network.findUnusedAddress(ip);
+      return found === undefined ? [] : { ip: found, port };
+    });
+    return unused !== undefined && (await network.connect(unused, LOCAL_REJECT_MS, 0)) === 'refused';
+  }
+
   /** A firewall that rejects the agent looks like a closed port, and so does address translation for other hosts. */
   async function isPortClosed(): Promise<boolean> {
     if (ownAddresses.length > 0) {
       const listeners = container?.pid ? await network.readListeners(container.pid) : undefined;
-      if (listeners === undefined) return isRefusalTrusted;
+      if (listeners === undefined) return isRefusalTrusted && !(await isFirewalled());
       return !ownAddresses.some(({ ip, port }) => listeners.some((it) => it.port === port && coversAddress(it, ip)));
     }
     if (network.locate(address.ip) !== 'own') return isRefusalTrusted;
@@ -114,6 +125,7 @@ export function createProbeNetwork(resolve: Resolver): ProbeNetwork {
     },
     readListeners,
     locate: locateAddress,
+    findUnusedAddress,
   };
 }
 
@@ -143,24 +155,4 @@ function connectAndHold({ ip, port }: TcpEndpoint, timeoutMs: number, holdMs: nu
       resolve('unknown');
     });
   });
-}
-
-/** Listing the interfaces takes milliseconds on a host with many containers. */
-const INTERFACES_CACHE_MS = 1_000;
-let interfaces: { readonly readMs: number; readonly own: BlockList; readonly attached: BlockList } | undefined;
-
-const getFamily = (ip: string): 'ipv4' | 'ipv6' => (isIPv6(ip) ? 'ipv6' : 'ipv4');
-
-function locateAddress(ip: string): ReturnType<ProbeNetwork['locate']> {
-  if (interfaces === undefined || performance.now() - interfaces.readMs > INTERFACES_CACHE_MS) {
-    const [own, attached] = [new BlockList(), new BlockList()];
-    own.addSubnet('127.0.0.0', 8);
-    for (const { address, cidr } of Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? [])) {
-      own.addAddress(address, getFamily(address));
-      if (cidr !== null) attached.addSubnet(address, Number(cidr.split('/')[1]), getFamily(address));
-    }
-    interfaces = { readMs: performance.now(), own, attached };
-  }
-  if (interfaces.own.check(ip, getFamily(ip))) return 'own';
-  return interfaces.attached.check(ip, getFamily(ip)) ? 'attached' : 'remote';
 }

@@ -20,13 +20,14 @@ const judge = (probe: Probe): Promise<string> =>
     (error) => (error instanceof InconclusiveResult ? 'unchecked' : 'unhealthy'),
   );
 
-const [OWN, REMOTE, CONTAINER] = ['10.0.0.7', '203.0.113.7', '172.17.0.2'];
+const [OWN, REMOTE, CONTAINER, UNUSED] = ['10.0.0.7', '203.0.113.7', '172.17.0.2', '172.17.0.0'];
 
 function createNetwork(outcomes: Record<string, ConnectOutcome>, listeners?: readonly TcpEndpoint[]): ProbeNetwork {
   return {
     connect: async ({ ip }) => outcomes[ip] ?? 'unknown',
     readListeners: async () => listeners,
     locate: (ip) => (ip === OWN ? 'own' : ip === CONTAINER ? 'attached' : 'remote'),
+    findUnusedAddress: (ip) => (ip === CONTAINER ? UNUSED : undefined),
   };
 }
 
@@ -98,6 +99,15 @@ describe('the default check of a container', () => {
   ] as const)('judges an instance if %s', async (_, direct, published, ageMs, listeners, expected) => {
     const network = createNetwork({ [CONTAINER]: direct, [OWN]: published }, listeners);
     expect(await judge(refusalProbe({ ip: OWN, port: 32_768 }, describeContainer(ageMs), network))).toBe(expected);
+  });
+
+  it('recognizes a firewall without seeing the sockets, also one that is added later', async () => {
+    const outcomes: Record<string, ConnectOutcome> = { [CONTAINER]: 'accepted' };
+    const create = () => refusalProbe({ ip: OWN, port: 32_768 }, describeContainer(0), createNetwork(outcomes));
+    const earlier = create();
+    expect(await judge(earlier)).toBe('healthy');
+    for (const ip of [CONTAINER, OWN, UNUSED]) outcomes[ip] = 'refused';
+    expect([await judge(earlier), await judge(create())]).toEqual(['unchecked', 'unchecked']);
   });
 
   it('counts a connection that the proxy closes as refused', async () => {
