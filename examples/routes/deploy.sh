@@ -6,7 +6,8 @@
 set -euf -o pipefail
 
 service=${1:?usage: deploy.sh COMPOSE_SERVICE [ROSTER_SERVICE]}
-name=${2:-$service}
+chosen=${2:-}
+name=${chosen:-$service}
 
 list_containers() { docker compose ps --quiet "$@" "$service" | sort; }
 list_new() { list_containers --all | comm -13 <(echo "$existing") -; }
@@ -15,6 +16,14 @@ list_new() { list_containers --all | comm -13 <(echo "$existing") -; }
 list_instances() {
   rosterctl service get "$name" -w json |
     jq -r --arg ids "$1" '.instances[] | select(.container // "none" | inside($ids)) | .id'
+}
+
+# Looks up the name under which the containers are registered, unless the user has given it. Fails if there is none.
+find_name() {
+  [[ -z $chosen ]] || return 0
+  chosen=$(rosterctl get --prefix /catalog/ --print-value-only 2>/dev/null | jq -rRn --arg ids "$1" \
+    '[inputs | fromjson? | objects | select(.container // "none" | inside($ids))] | max_by(.routes != null).name // empty') || true
+  [[ -n $chosen ]] && name=$chosen
 }
 
 list_broken_routes() {
@@ -51,11 +60,13 @@ replicas=${REPLICAS:-$(docker compose config --format json "$service" |
   jq --arg service "$service" '.services[$service] | .scale // .deploy.replicas // 1')}
 [[ $replicas =~ ^[1-9][0-9]*$ ]] || { echo "Invalid number of replicas: $replicas" >&2; exit 2; }
 
+old=$(list_containers)
+[[ -z $old ]] || find_name "$old" || true
+
 # Compose would start stopped containers again. Only those of an interrupted run have a drain to resume.
 for id in $(list_containers --status exited); do rosterctl service resume "$name" "$id" 2>/dev/null || true; done
 docker compose rm --force "$service" >/dev/null
 existing=$(list_containers --all)
-old=$(list_containers)
 known=$([[ -z $old ]] || list_broken_routes)
 
 trap 'exit 1' HUP INT TERM
@@ -63,6 +74,7 @@ trap roll_back EXIT
 docker compose up --detach --no-deps --no-recreate --scale "$service=$(($(wc -w <<<"$old") + replicas))" "$service"
 new=$(list_new)
 (($(wc -w <<<"$new") == replicas)) || { echo "Compose did not create $replicas containers." >&2; exit 1; }
+for _ in {1..10}; do find_name "$new" && break || sleep 0.5; done
 rosterctl service wait "$name" $new --rendered --timeout "${TIMEOUT:-2m}"
 broken=$(list_broken_routes | comm -13 <(echo "$known") -)
 [[ -z $broken ]] || { printf 'The new containers have routes that are not served:\n%s\n' "$broken" >&2; exit 1; }

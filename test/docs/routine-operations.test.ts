@@ -243,8 +243,8 @@ describe.skipIf(!canRun)('routine operations', () => {
         labels: { 'roster.route': SITE },
         network_mode: 'bridge',
       };
-      const project = { name: 'site', services: { shop: { ...shop, environment: { NAME: version } } } };
-      return run(HOST, `echo '${JSON.stringify(project)}' > compose.yaml; /opt/program/deploy.sh shop`);
+      const project = { name: 'site', services: { web: { ...shop, environment: { NAME: version } } } };
+      return run(HOST, `echo '${JSON.stringify(project)}' > compose.yaml; /opt/program/deploy.sh web`);
     };
     const answers = await underLoad('deploys', async () => {
       await deploy('v1');
