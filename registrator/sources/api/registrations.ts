@@ -125,7 +125,15 @@ export class Registrations implements Source {
 
   get problems(): ReportedProblem[] {
     for (const path of this.#restoreErrors.keys()) if (!existsSync(path)) this.#restoreErrors.delete(path);
-    return Array.from(this.#restoreErrors, ([subject, reason]) => ({ subject, reason, services: [] }));
+    const recovered = [...this.#entries].filter(([, { request }]) => request.isRecovered);
+    return [
+      ...Array.from(this.#restoreErrors, ([subject, reason]) => ({ subject, reason, services: [] })),
+      ...recovered.map(([subject, { service }]) => ({
+        subject,
+        reason: 'any checks that it had were lost in the upgrade from 0.5.0; register it again, or deregister it',
+        services: [service.name],
+      })),
+    ];
   }
 
   get hostname(): string {

@@ -4,7 +4,7 @@ import { parseDeclaredRoutes } from '../../../model/routes/route.ts';
 import type { AgentService } from '../../service/service.ts';
 import { parseUnixNanos } from './container.ts';
 import { findNetworkPeer } from './ports.ts';
-import { formatProjectName, type ProjectNames, type ProjectServices } from './project-names.ts';
+import { formatProjectName, type NamedProject, type ProjectNames, type ProjectServices } from './project-names.ts';
 import { type ContainerReport, deriveDefaultName } from './services.ts';
 
 const PROJECT_LABEL = 'com.docker.compose.project';
@@ -18,7 +18,7 @@ export type ContainerEvaluator = (defaultName?: string) => ContainerReport;
 export interface NamedReport {
   readonly report: ContainerReport;
   /** Undefined unless the container belongs to a project and has instances without a configured name. */
-  readonly project?: (ProjectServices & { readonly name: string }) | undefined;
+  readonly project?: NamedProject | undefined;
 }
 
 export function evaluateInProject(

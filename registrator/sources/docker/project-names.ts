@@ -56,7 +56,8 @@ export class ProjectNames {
   assign(claim: ProjectClaim): string {
     const { project, image, routes } = claim;
     const own = this.#entries.get(toKey(image, 'project', project))?.name;
-    const shared = routes.map((route) => this.#entries.get(toKey(image, 'route', route))?.name).find(Boolean);
+    const names = routes.flatMap((route) => this.#entries.get(toKey(image, 'route', route))?.name ?? []);
+    const shared = names.find((name) => name !== own) ?? names[0];
     // A project that joins another by a route does not own that name, so it leaves when its route changes.
     const name = own === image ? own : (shared ?? own ?? this.#findFreeName(claim));
     this.#record(claim, name, shared === undefined || name === own);
@@ -107,6 +108,11 @@ export interface ProjectServices {
   readonly services: readonly AgentService[];
 }
 
+export interface NamedProject extends ProjectServices {
+  /** The name that the container has in place of its image's. */
+  readonly name: string;
+}
+
 /** Finds the services that consist of several projects, other than projects that declare the same route. */
 export function findMergedProjects(containers: Iterable<ProjectServices>): ReportedProblem[] {
   const instances = [...containers].flatMap(({ claim, services }) => services.map(({ name }) => ({ name, ...claim })));
@@ -116,10 +122,26 @@ export function findMergedProjects(containers: Iterable<ProjectServices>): Repor
       claims.some((claim) => claim.project === project && claim.routes.includes(route));
     const routes = new Set(claims.flatMap((claim) => claim.routes));
     if (projects.length < 2 || routes.values().some((route) => projects.every((it) => declares(it, route)))) return [];
+    const move = routes.size === 0 ? '' : ', and give each of their routes to the new name with "rosterctl route move"';
     return {
       subject: `Compose projects ${projects.join(', ')}`,
-      reason: `they are merged into the service ${name}, which is named after their image; set the label roster.name in each project`,
+      reason: `they are merged into the service ${name}, which is named after their image; set the label roster.name in all but one${move}`,
       services: [name],
+    };
+  });
+}
+
+/** Finds the images' names that have no instance, because their project is gone or was renamed, while another runs the image. */
+export function findIdleNames(containers: readonly NamedProject[], names: ProjectNames): ReportedProblem[] {
+  return [...groupBy(containers, ({ claim }) => claim.image)].flatMap(([image, alike]) => {
+    const owner = names.findOwner(image);
+    // Clients of a service with routes do not depend on its name.
+    const other = alike.find(({ claim }) => claim.routes.length === 0);
+    if (owner === undefined || other === undefined || alike.some(({ name }) => name === image)) return [];
+    return {
+      subject: `Compose project ${other.claim.project}`,
+      reason: `it is registered as ${other.name}, because the name ${image} belongs to the project ${owner}, which does not use it; to choose a name, set the label roster.name`,
+      services: [image],
     };
   });
 }

@@ -27,7 +27,7 @@ import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './containe
 import { DroppedVariableLogger } from './dropped-variables.ts';
 import { IgnoredRoutes } from './ignored-routes.ts';
 import { isSwarmTask } from './ports.ts';
-import { findMergedProjects, ProjectNames, type ProjectServices } from './project-names.ts';
+import { findIdleNames, findMergedProjects, type NamedProject, ProjectNames } from './project-names.ts';
 import { createScriptProbe } from './script.ts';
 import { type ContainerOptions, evaluateContainer, getContainerName } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
@@ -120,7 +120,7 @@ export class DockerSource implements Source {
   readonly #ignoredRoutes: IgnoredRoutes;
   readonly #projects: ProjectOptions;
   /** Keyed by container ID. */
-  readonly #projectServices = new Map<string, ProjectServices>();
+  readonly #projectServices = new Map<string, NamedProject>();
   readonly #stopController = new AbortController();
   #sink: Sink | undefined;
   #runLoop: Promise<void> | undefined;
@@ -143,9 +143,11 @@ export class DockerSource implements Source {
 
   get problems(): ReportedProblem[] {
     const running = [...this.#containers.values()].filter(({ isRunning }) => isRunning);
+    const projects = running.flatMap(({ id }) => this.#projectServices.get(id) ?? []);
     return [
       ...running.flatMap(({ id }) => this.#ignoredRoutes.get(id)),
-      ...findMergedProjects(running.flatMap(({ id }) => this.#projectServices.get(id) ?? [])),
+      ...findMergedProjects(projects),
+      ...findIdleNames(projects, this.#projects.names),
     ];
   }
 

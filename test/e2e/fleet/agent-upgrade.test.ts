@@ -100,7 +100,8 @@ describe.runIf(hasCommit(commit))(`an agent of version ${version}`, () => {
 
     const upgraded = await startNew();
     expect(await listUsable()).toBe(usable);
-    expect((await site.ctl('get /catalog/web/plain')).stdout).toBe(plain);
+    expect((await site.ctl('get /catalog/web/plain')).stdout.replace(',"unchecked":true', '')).toBe(plain);
+    await site.waitForOutput('failing', /web\/plain.*lost in the upgrade/s);
     expect(await ask('GET', '/services/web/gone')).toBe(404);
     expect(await ask('PUT', '/services/web/beating/pass')).toBe(200);
     expect(await listUsable()).toBe(usable);

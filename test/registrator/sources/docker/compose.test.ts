@@ -105,6 +105,23 @@ it('keeps projects with the same route in one service', async () => {
   expect(agent!.problems().filter(({ subject }) => subject.startsWith('Compose'))).toEqual([]);
 });
 
+it('joins a project to another when it adds that route to its own', () => {
+  const names = new ProjectNames();
+  const assign = (project: string, ...routes: string[]) => names.assign({ project, image: 'app', routes });
+  expect([assign('blue', 'app.test'), assign('red', 'red.test')]).toEqual(['app', 'red-app']);
+  expect([assign('red', 'red.test', 'app.test'), assign('red', 'red.test')]).toEqual(['app', 'red-app']);
+});
+
+it('reports a name that a renamed project has left behind', async () => {
+  up('old');
+  await restartAgent(directory);
+  engine.containers.delete('old');
+  up('new');
+  await restartAgent(directory);
+  const reason = expect.stringMatching(/as new-postgres, because the name postgres belongs to the project old/);
+  expect(agent!.problems()).toEqual([{ subject: 'Compose project new', reason, services: ['postgres'] }]);
+});
+
 it('applies a configured name, which reserves nothing', async () => {
   up('first', { 'roster.name': 'db' });
   up('second', { 'roster.name': 'db' });
