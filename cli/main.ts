@@ -10,6 +10,7 @@ import { handleOutputErrors } from '../lib/cli/standard-streams.ts';
 import { checkForComment } from '../lib/flags/environment.ts';
 import { requireSupportedPlatform } from '../lib/host/platform.ts';
 import { listInheritedDescriptors } from '../lib/process/descriptors.ts';
+import { signalToExitCode } from '../lib/process/stop-requests.ts';
 import type { AgentCliContext } from '../registrator/cli/context.ts';
 import { createLogger } from '../server/config/log.ts';
 import { formatServeHelp } from '../server/config/serve-help.ts';
@@ -126,8 +127,10 @@ async function runWithOwnSignals(
   removeExitHandlers();
   // The command installs its own handlers for graceful shutdown. Remove these on the first signal so that a second
   // signal terminates the process.
-  const stopping = () => {
+  const stopping = (signal: NodeJS.Signals) => {
     for (const name of STOP_SIGNALS) process.off(name, stopping);
+    // The command has started nothing before it installs its handlers, and would never learn of this signal.
+    if (process.listenerCount(signal) === 0) process.exit(signalToExitCode(signal));
     manager.notifyStopping();
   };
   for (const name of STOP_SIGNALS) process.on(name, stopping);
