@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Replaces the containers of one Compose service on this host without failing a request.
 # Run it in the project directory, or set COMPOSE_FILE. Requires jq.
-#   TIMEOUT    how long the new containers may take to become healthy (default: 2m)
-#   REPLICAS   how many containers to start (default: the number in the Compose file)
+#   TIMEOUT      how long the new containers may take to become healthy (default: 2m)
+#   REPLICAS     how many containers to start (default: the number in the Compose file)
+#   DROP_ROUTES  set it to 1 if the new containers are meant to lack a route of the old ones
 set -euf -o pipefail
 
 service=${1:?usage: deploy.sh COMPOSE_SERVICE [ROSTER_SERVICE]}
@@ -82,7 +83,8 @@ broken=$(list_broken_routes | comm -13 <(echo "$known") -)
 trap 'echo "Deploy incomplete; the new containers were kept. Run it again." >&2' EXIT
 if [[ -n $old ]]; then
   instances=$(list_instances "$old")
-  [[ -z $instances ]] || rosterctl service drain "$name" $instances --wait --min-remaining "$replicas" -m deploy
+  [[ -z $instances ]] || rosterctl service drain "$name" $instances --wait --min-remaining "$replicas" -m deploy ${DROP_ROUTES:+--force} ||
+    { echo "If the new containers are meant to lack a route, set DROP_ROUTES=1." >&2; exit 1; }
   remove "$old" "$instances"
   rosterctl service wait "$name" $new --rendered --timeout "${TIMEOUT:-2m}"
 fi

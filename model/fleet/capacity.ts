@@ -1,4 +1,5 @@
 /** Determines which instances keep a service available when an operator drains others. */
+import { formatRouteKey, parseDeclaredRoutes } from '../routes/route.ts';
 import type { InstanceStatus } from './instance-status.ts';
 
 type Instances = readonly InstanceStatus[];
@@ -37,3 +38,14 @@ export const findSurvivor = (instances: Instances, targets: Targets): InstanceSt
 
 export const removesLastServing = (instances: Instances, targets: Targets): boolean =>
   instances.some(receivesTraffic) && findSurvivor(instances, targets) === undefined;
+
+/** The routes that none of the remaining instances declares, as after a deploy with a missing or misspelled label. */
+export function listAbandonedRoutes(instances: Instances, targets: Targets): string[] {
+  const listRoutes = (some: Instances): Set<string> =>
+    new Set(some.flatMap(({ instance }) => parseDeclaredRoutes(instance?.routes).routes.map(formatRouteKey)));
+  const relied = listRelied(instances);
+  const remaining = omitTargets(relied, targets);
+  // Without its record, an instance may declare any route.
+  if (remaining.some(({ instance }) => instance === undefined)) return [];
+  return [...listRoutes(relied).difference(listRoutes(remaining))].sort();
+}

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { shell } from '../../../core/util/shell-words.ts';
-import { findSurvivor, removesLastServing } from '../../../model/fleet/capacity.ts';
+import { findSurvivor, listAbandonedRoutes, removesLastServing } from '../../../model/fleet/capacity.ts';
 import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
 import { Confirm } from '../../components/confirm.tsx';
 import type { FleetInstance } from '../../fleet/services.ts';
@@ -46,6 +46,8 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
   };
   const stopsTraffic = kind === 'stop' || buildOverride().weight === 0;
   const isLast = stopsTraffic && removesLastServing(all, instances);
+  const abandoned = stopsTraffic && !isLast ? listAbandonedRoutes(all, instances) : [];
+  const causesOutage = isLast || abandoned.length > 0;
   // Maintenance is a deliberate outage. For anything else, typing the name stands in for `--force`.
   const isGuarded = stopsTraffic && buildOverride().state !== 'maintenance';
   const drainedNode = instances.find(({ drainedNodes }) => drainedNodes)?.drainedNodes?.[0];
@@ -65,8 +67,8 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
   return (
     <Confirm
       {...getDialogLabels(request, name, decision)}
-      harmless={kind !== 'stop' && !isLast}
-      {...(isLast && isGuarded && { typed: name })}
+      harmless={kind !== 'stop' && !causesOutage}
+      {...(causesOutage && isGuarded && { typed: name })}
       commands={() => {
         const commands = planSteps()
           .flat()
@@ -104,9 +106,9 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
           />
         </label>
       ) : null}
-      {isLast ? (
+      {causesOutage ? (
         <p class="warn named" role="alert">
-          {t('No healthy instance of {name} will remain in use.', { name })}
+          {t('No healthy instance of {name} will remain in use.', { name: isLast ? name : abandoned.join(', ') })}
         </p>
       ) : null}
       <label class="typed">

@@ -1,8 +1,13 @@
-/** Guards against removing a service's last serving instance, or more instances than `--min-remaining` allows. */
+/** Guards against removing the last serving instance of a service or route, or more instances than `--min-remaining` allows. */
 import { prefixRange } from '../../../client/kv/key.ts';
 import { absent, unchanged, unchangedSince } from '../../../client/kv/txn.ts';
 import type { Compare } from '../../../core/wire/messages.ts';
-import { findSurvivor, listRemainingHealthy, removesLastServing } from '../../../model/fleet/capacity.ts';
+import {
+  findSurvivor,
+  listAbandonedRoutes,
+  listRemainingHealthy,
+  removesLastServing,
+} from '../../../model/fleet/capacity.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
@@ -68,7 +73,13 @@ export async function checkRemaining(
     return remaining.slice(0, minRemaining);
   });
   const emptied = changes.filter(({ instances, removed }) => removesLastServing(instances, removed));
-  if (emptied.length > 0) throw createLastInstanceError(emptied.map(({ name }) => name));
+  if (emptied.length > 0)
+    throw createLastInstanceError(
+      'service',
+      emptied.map(({ name }) => name),
+    );
+  const abandoned = force ? [] : changes.flatMap(({ instances, removed }) => listAbandonedRoutes(instances, removed));
+  if (abandoned.length > 0) throw createLastInstanceError('route', abandoned);
   const pairs = new Map(
     view.records.flatMap((record) => (record.kind === 'instance' ? [[record.key, record.pair]] : [])),
   );
@@ -99,8 +110,8 @@ function checkMinRemaining(view: FleetView, name: string, remaining: number, min
   );
 }
 
-function createLastInstanceError(names: readonly string[]): CommandError {
-  const subject = `${names.length === 1 ? 'service' : 'services'} ${formatNameList(names.map(quote))}`;
+function createLastInstanceError(kind: 'service' | 'route', names: readonly string[]): CommandError {
+  const subject = `${kind}${names.length === 1 ? '' : 's'} ${formatNameList(names.map(quote))}`;
   const error = new CommandError(`${subject} would have no serving instance left`);
   error.hint = 'start or resume another instance first, or add --force to accept the outage';
   return error;

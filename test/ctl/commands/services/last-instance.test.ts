@@ -63,6 +63,21 @@ describe.each(tieredStores)('on %s', (_kind, start) => {
     expect((await fixture.ctl('get /_roster/overrides/web/b:web:82')).stdout).toContain(override);
   });
 
+  it("protects a route's last instance if the others lack the route, or have misspelled it", async () => {
+    await put({
+      ...buildInstanceKeys('web', 'old', { routes: ['a.test', 'b.test/api:strip', 'c.test'] }),
+      ...buildInstanceKeys('web', 'new', { routes: ['a.test:sticky', 'b.test/api:stirp'] }),
+    });
+    expect(await fixture.ctl('service drain web --node old --min-remaining 1')).toMatchObject({
+      code: 1,
+      stderr: REJECTION.replace('service "web"', 'routes "b.test/api" and "c.test"'),
+    });
+    expect(await listOverrides()).toEqual([]);
+    // No agent applies it.
+    await fixture.ctl('service drain web --node old --min-remaining 1 --force --timeout 1ms');
+    expect(await listOverrides()).toHaveLength(1);
+  });
+
   it('counts only healthy instances that receive traffic', async () => {
     await startAgents('a');
     const failure = { since: '2026-03-03T07:12:04.000Z', address: '10.0.0.1:80', agent: 'e', host: 'e', checks: [] };
