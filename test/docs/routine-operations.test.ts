@@ -279,6 +279,6 @@ describe.skipIf(!canRun)('routine operations', () => {
       await hosts.powerOff(OTHER_HOST);
     });
     expect(answers).toEqual(['last', 'plain', 'v2']);
-    expect(await ctl('service get shop')).not.toContain('host8');
+    expect(await ctl('get --prefix --keys-only /catalog/')).not.toContain('host8');
   });
 });
