@@ -45,7 +45,7 @@ export class ComposeProject {
   }
 
   /** The containers answer with `version`. Those of `broken` never become healthy, and `misspelled` has an invalid route. */
-  async deploy(version: string, variables: NodeJS.ProcessEnv = {}): Promise<void> {
+  async deploy(version: string, variables: NodeJS.ProcessEnv = {}, overrides: object = {}): Promise<void> {
     const { service, engine } = this.#options;
     const check = version === 'broken' ? 'exit 1' : '/bin/busybox wget -q -O - 127.0.0.1:8080';
     const definition = {
@@ -60,6 +60,7 @@ export class ComposeProject {
       },
       healthcheck: { test: check, interval: '1s', timeout: '1m' },
       deploy: { replicas: 2 },
+      ...overrides,
     };
     const project = { name: 'dep', services: { [service]: definition } };
     await writeFile(join(this.#directory, 'compose.yaml'), JSON.stringify(project));

@@ -168,6 +168,22 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       expect(await project.listVersions()).toEqual(['misspelled running', 'v1 running']);
     });
 
+    it('covers every port, and drops a route or a name only on request', async (context) => {
+      const project = await createProject(context, 'multi');
+      const deploy = (version: string, labels: object, DROP_ROUTES = '0') => {
+        const all = { version, 'roster.name': 'multi', 'roster.8081.route': 'two.localhost', ...labels };
+        const ports = ['127.0.0.1::8080', '127.0.0.1::8081'];
+        return project.deploy(version, { REPLICAS: '1', DROP_ROUTES }, { labels: all, ports });
+      };
+      await deploy('v1', { 'roster.8080.route': 'one.localhost' });
+      await expect(deploy('v2', { 'roster.name': 'other' })).rejects.toThrow(/as other-8080 .* not as multi-8080/);
+      await expect(deploy('v2', {})).rejects.toThrow(/"one.localhost" would have no serving instance.*DROP_ROUTES=1/s);
+      expect(await project.listVersions()).toEqual(['v1 running', 'v2 running']);
+      await deploy('v3', {}, '1');
+      expect(await project.listVersions()).toEqual(['v3 running']);
+      expect((await listDrains('multi-8080')) + (await listDrains('multi-8081'))).toBe('');
+    });
+
     it('can be interrupted at each step and run again', SOAK_ONLY, async (context) => {
       const project = await createProject(context, 'api');
       await project.deploy('v1');
