@@ -30,9 +30,36 @@ export function evaluateInProject(
   const claim = findClaim(container, plain)?.claim;
   if (claim === undefined) return { report: plain };
   const name = names.assign(claim);
-  const report = name === claim.image ? plain : evaluate(name);
+  const findName = (text: string): string => names.findRouteName(claim, listRouteKeys([text])[0] ?? '') ?? name;
+  const report = splitByRoute(name, findName, (each) => (each === claim.image ? plain : evaluate(each)));
   return { report, project: { claim, name, services: listUnnamedServices(report) } };
 }
+
+/** Registers a port under `name`, and also under each other name that one of its routes has. */
+function splitByRoute(
+  name: string,
+  findName: (route: string) => string,
+  evaluate: (name: string) => ContainerReport,
+): ContainerReport {
+  const report = evaluate(name);
+  const keepRoutes = (owner: string, { routes = [], ...service }: AgentService): AgentService => {
+    const kept = routes.filter((route) => findName(route) === owner);
+    return kept.length === 0 ? service : { ...service, routes: kept };
+  };
+  const ports = report.ports.map((port, at) => {
+    const others = new Set(port.services.flatMap(({ routes = [] }) => routes.map(findName)));
+    others.delete(name);
+    if (others.size === 0 || port.settings.get('name')?.value) return port;
+    const services = [name, ...others].flatMap((owner) =>
+      evaluate(owner).ports[at]!.services.map((service) => keepRoutes(owner, service)),
+    );
+    return { ...port, services };
+  });
+  return { ...report, ports };
+}
+
+const listRouteKeys = (texts: readonly string[] | undefined): string[] =>
+  parseDeclaredRoutes(texts).routes.map(({ host, path }) => host + path);
 
 export interface RunningContainers {
   readonly summaries: readonly ContainerSummary[];
@@ -75,9 +102,8 @@ function findClaim(container: ContainerInspect, report: ContainerReport): Projec
   const project = container.Config.Labels?.[PROJECT_LABEL];
   const services = listUnnamedServices(report);
   if (!project || services.length === 0) return undefined;
-  const routes = services.flatMap((service) => parseDeclaredRoutes(service.routes).routes);
-  const claim = { project, image: deriveDefaultName(container), routes: routes.map(({ host, path }) => host + path) };
-  return { claim, services };
+  const routes = services.flatMap((service) => listRouteKeys(service.routes));
+  return { claim: { project, image: deriveDefaultName(container), routes }, services };
 }
 
 function listUnnamedServices({ ports }: ContainerReport): AgentService[] {

@@ -57,11 +57,16 @@ export class ProjectNames {
     const { project, image, routes } = claim;
     const own = this.#entries.get(toKey(image, 'project', project))?.name;
     const names = routes.flatMap((route) => this.#entries.get(toKey(image, 'route', route))?.name ?? []);
-    const shared = names.find((name) => name !== own) ?? names[0];
+    const shared = names.find((name) => name === own) ?? names[0];
     // A project that joins another by a route does not own that name, so it leaves when its route changes.
     const name = own === image ? own : (shared ?? own ?? this.#findFreeName(claim));
     this.#record(claim, name, shared === undefined || name === own);
     return name;
+  }
+
+  /** A route keeps the name that it was first declared under, because it would not follow to another service. */
+  findRouteName({ image }: ProjectClaim, route: string): string | undefined {
+    return this.#entries.get(toKey(image, 'route', route))?.name;
   }
 
   /** Gives the project the name under which it is already registered, even if another project has it too. */

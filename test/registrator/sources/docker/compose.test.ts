@@ -105,11 +105,25 @@ it('keeps projects with the same route in one service', async () => {
   expect(agent!.problems().filter(({ subject }) => subject.startsWith('Compose'))).toEqual([]);
 });
 
-it('joins a project to another when it adds that route to its own', () => {
-  const names = new ProjectNames();
-  const assign = (project: string, ...routes: string[]) => names.assign({ project, image: 'app', routes });
-  expect([assign('blue', 'app.test'), assign('red', 'red.test')]).toEqual(['app', 'red-app']);
-  expect([assign('red', 'red.test', 'app.test'), assign('red', 'red.test')]).toEqual(['app', 'red-app']);
+it.each([
+  ['green', { blue: ['postgres a.test'], green: ['green-postgres b.test', 'postgres a.test:sticky'] }],
+  ['blue', { blue: ['green-postgres b.test', 'postgres a.test:sticky'], green: ['green-postgres b.test'] }],
+])("keeps each route under its name when %s adds the other project's route", async (project, expected) => {
+  const readRoutes = (id: string): string[] =>
+    [...agent!.state.services().values()]
+      .flatMap(({ container, name, routes }) => (container === id ? `${name} ${routes?.join()}` : []))
+      .sort();
+  up('blue', { 'roster.route': 'a.test' });
+  up('green', { 'roster.route': 'b.test' });
+  await restartAgent(directory);
+  up(project, { 'roster.route': 'b.test, a.test:sticky' });
+  await restartAgent(directory);
+  expect({ blue: readRoutes('blue'), green: readRoutes('green') }).toEqual(expected);
+  expect(agent!.problems()).toEqual([]);
+
+  up('green', { 'roster.route': 'b.test' });
+  await restartAgent(directory);
+  expect(readRoutes('green')).toEqual(['green-postgres b.test']);
 });
 
 it('reports a name that a renamed project has left behind', async () => {
