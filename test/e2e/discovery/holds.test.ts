@@ -70,7 +70,8 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
   const { port } = server.address() as AddressInfo;
   await save(join(services, 'a.toml'), `[[service]]\nname = "${name}"\nid = "a"\nport = ${port}\n`);
   const identity = ['--hostname', `host${number}`, '--ip', '127.0.0.1', '--allow-loopback', '--ttl', '3'];
-  const start = () => run(main, 'registrator', [...identity, '--no-docker', '--files', services, ...flags]);
+  const start = (...more: string[]) =>
+    run(main, 'registrator', [...identity, '--no-docker', '--files', services, ...flags, ...more]);
   return { agent: start(), start, server, file: join(services, 'a.toml') };
 }
 
@@ -140,7 +141,7 @@ it.each(['removed', 'removed after a restart', 'stopped after a restart'])(
     });
     await expect(client.put('/other', '')).rejects.toMatchObject({ code: 'NoSpace' });
     if (how !== 'removed') await agent.kill('SIGUSR2');
-    const current = how === 'removed' ? agent : start();
+    const current = how === 'removed' ? agent : start('--on-stop=release');
     if (how !== 'removed') await current.waitForLog('database space exceeded');
     await (how.startsWith('stopped') ? current.kill('SIGTERM') : rm(file));
     await expect.poll(renderer.list).toBe('');
