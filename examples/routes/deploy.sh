@@ -17,15 +17,22 @@ is_listed='select(.container // "none" | inside($ids))'
 
 # Lists the services in which the containers are registered, which can be one for each port.
 list_names() {
-  [[ -z $given ]] || { echo "$given"; return; }
-  rosterctl get --prefix /catalog/ --print-value-only 2>/dev/null |
-    jq -rR --arg ids "$1" "fromjson? | objects | $is_listed | .name" | sort -u || true
+  { rosterctl get --prefix /catalog/ --print-value-only 2>/dev/null || true; } |
+    jq -rR --arg ids "$1" "fromjson? | objects | $is_listed | .name" | sort -u - <(echo "$given") | sed '/^$/d'
 }
 
 list_instances() { rosterctl service get "$1" -w json | jq -r --arg ids "$2" ".instances[] | $is_listed | .id"; }
 
+list_routes() { for name in $1; do rosterctl route list "$name" -w json || return; done; }
+
+# The count shows whether the new containers declare a route too.
+list_foreign_routes() {
+  list_routes "$1" | jq -r '.[] | "\(.route) (instances: \(.total)): \(.outcomes[].reasons[]? |
+    select(test("^the route (belongs to|is served by) ")))"' | sort -u
+}
+
 list_broken_routes() {
-  for name in $1; do rosterctl route list "$name" -w json || return; done | jq -r '.[] | .route as $route | .outcomes[] |
+  list_routes "$1" | jq -r '.[] | .route as $route | .outcomes[] |
     select(.state | IN("invalid", "rejected", "partial", "limit", "refused", "unsupported")) |
     "\($route): \(.reasons[])"' | sort -u
 }
@@ -53,10 +60,9 @@ roll_back() {
     # A new service has nothing else to serve. Otherwise, the containers stay if the old ones no longer serve.
     force=$(grep -qxF "$name" <<<"$old_names" || echo --force)
     if ! output=$(rosterctl service drain "$name" $instances --wait $force -m "failed deploy" 2>&1); then
-      echo "$output" >&2
       [[ $output != *"service \"$name\" would have no serving"* ]] || { echo "Kept the new containers, because no others are serving." >&2; return 0; }
       # Only a route that the old containers never had can lose its last instance.
-      rosterctl service drain "$name" $instances --wait --force -m "failed deploy" >/dev/null 2>&1 || true
+      rosterctl service drain "$name" $instances --wait --force -m "failed deploy" >/dev/null || true
     fi
     drained[$name]=$instances
   done
@@ -80,6 +86,7 @@ done
 docker compose rm --force "$service" >/dev/null
 existing=$(list_containers --all)
 known=$(list_broken_routes "$old_names")
+known_foreign=$(list_foreign_routes "$old_names")
 
 trap 'exit 1' HUP INT TERM
 trap roll_back EXIT
@@ -93,7 +100,7 @@ for _ in {1..10}; do
 done
 lost=$(comm -23 <(echo "$old_names") <(echo "$names"))
 if [[ -n $lost && ${DROP_ROUTES:-} != 1 ]]; then
-  echo "The new containers register as" $names "and not as" $lost". Restore the name with the label roster.name, or set DROP_ROUTES=1." >&2
+  echo "The new containers register as" $names "and not as" $lost". If you meant to change the name, the ports or the routes, set DROP_ROUTES=1." >&2
   exit 1
 fi
 wait_for_new
@@ -101,6 +108,9 @@ broken=$(list_broken_routes "$names" | comm -13 <(echo "$known") -)
 [[ -z $broken ]] || { printf 'The new containers have routes that are not served:\n%s\n' "$broken" >&2; exit 1; }
 
 trap 'echo "Deploy incomplete; the new containers were kept. Fix the cause, and run it again." >&2' EXIT
+# A route can be moved only to a service that declares it, so the new containers stay.
+foreign=$(list_foreign_routes "$names" | comm -13 <(echo "$known_foreign") -)
+[[ -z $foreign ]] || { printf 'The new containers have routes of another service:\n%s\n' "$foreign" >&2; exit 1; }
 if [[ -n $old ]]; then
   for name in $old_names; do
     instances=$(list_instances "$name" "$old")

@@ -181,6 +181,12 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       expect(await project.listVersions()).toEqual(['v1 running', 'v2 running']);
       await deploy('v3', {}, '1');
       expect(await project.listVersions()).toEqual(['v3 running']);
+      const renamed = ['v4', { 'roster.name': 'other' }, '1'] as const;
+      for (const _attempt of [1, 2])
+        await expect(deploy(...renamed)).rejects.toThrow('rosterctl route move two.localhost other-8081');
+      await ctl('route move two.localhost other-8081');
+      await deploy(...renamed);
+      expect(await project.listVersions()).toEqual(['v4 running']);
       expect((await listDrains('multi-8080')) + (await listDrains('multi-8081'))).toBe('');
     });
 
