@@ -156,8 +156,9 @@ it('names a frozen or broken renderer, and forgets a stopped one', async (contex
 
   const resume = freeze([first.renderer!.pid!]);
   await eventually(() => first.readReport()).toBeUndefined();
-  expect(await readStatus()).toBe('active on lb2; unknown on lb1');
-  expect(await second.ctl('failing')).toMatch(/lb1.*unreachable/s);
+  // The renderer's other records have leases of their own.
+  await eventually(readStatus).toBe('active on lb2; unknown on lb1');
+  await eventually(() => second.ctl('failing')).toMatch(/lb1.*unreachable/s);
   resume();
   await eventually(readStatus).toBe('active');
 
