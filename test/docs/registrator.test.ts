@@ -28,7 +28,7 @@ it('the agent manual shows the actual output of its examples', async (context) =
       env: { DOCKER_HOST: engine.host },
       replace: {
         'unix:///var/run/docker.sock': engine.host,
-        '--port 8080 --drain 5s': `--port ${webPort} --ip 10.0.0.7 --drain 1s`,
+        '--port 8080': `--port ${webPort} --ip 10.0.0.7 --drain 1s`,
         // Keep services registered with --once alive until the test ends.
         '--once': '--once --ttl 600',
       },
