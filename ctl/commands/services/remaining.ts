@@ -10,6 +10,7 @@ import {
 } from '../../../model/fleet/capacity.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
+import { formatRouteKey, parseDeclaredRoutes } from '../../../model/routes/route.ts';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import type { InstanceName } from '../../../model/services/instance.ts';
 import { NODE_DRAINS_PREFIX } from '../../../model/services/node-drain.ts';
@@ -24,6 +25,7 @@ import {
   readSources,
   wasRead,
 } from './read-fleet.ts';
+import { readTraffic } from './read-traffic.ts';
 import { listConditionServices } from './write-overrides.ts';
 
 export interface RemainingFlags extends PrefixFlags {
@@ -78,7 +80,9 @@ export async function checkRemaining(
       'service',
       emptied.map(({ name }) => name),
     );
-  const abandoned = force ? [] : changes.flatMap(({ instances, removed }) => listAbandonedRoutes(instances, removed));
+  const abandoned: string[] = [];
+  for (const { name, instances, removed } of force ? [] : changes)
+    abandoned.push(...(await omitUnserved(context, name, listAbandonedRoutes(instances, removed))));
   if (abandoned.length > 0) throw createLastInstanceError('route', abandoned);
   const pairs = new Map(
     view.records.flatMap((record) => (record.kind === 'instance' ? [[record.key, record.pair]] : [])),
@@ -96,6 +100,16 @@ export async function checkRemaining(
         : []),
     ]),
   ];
+}
+
+/** A route that the load balancers give to another service, or to none, loses nothing. */
+async function omitUnserved(context: Context, service: string, routes: readonly string[]): Promise<string[]> {
+  if (routes.length === 0) return [];
+  const verdicts = (await readTraffic(context, service)).verdicts.flatMap((record) => record.routes);
+  const byRoute = groupBy(verdicts, ({ route }) => parseDeclaredRoutes([route]).routes.map(formatRouteKey).join());
+  return routes.filter(
+    (route) => !byRoute.get(route)?.every(({ state }) => state === 'conflict' || state === 'rejected'),
+  );
 }
 
 function checkMinRemaining(view: FleetView, name: string, remaining: number, minRemaining: number): void {

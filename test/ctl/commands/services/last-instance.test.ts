@@ -72,6 +72,13 @@ describe.each(tieredStores)('on %s', (_kind, start) => {
       code: 1,
       stderr: REJECTION.replace('service "web"', 'routes "b.test/api" and "c.test"'),
     });
+    const routes = [
+      { route: 'b.test/api:strip', state: 'conflict' },
+      { route: 'c.test', state: 'active' },
+    ];
+    await put({ '/_roster/traffic/web/routes/lb': JSON.stringify({ node: 'lb', routes }) });
+    const { stderr } = await fixture.ctl('service drain web --node old');
+    expect(stderr).toBe(REJECTION.replace('service "web"', 'route "c.test"'));
     expect(await listOverrides()).toEqual([]);
     // No agent applies it.
     await fixture.ctl('service drain web --node old --min-remaining 1 --force --timeout 1ms');
