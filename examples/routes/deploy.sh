@@ -110,7 +110,12 @@ broken=$(list_broken_routes "$names" | comm -13 <(echo "$known") -)
 trap 'echo "Deploy incomplete; the new containers were kept. Fix the cause, and run it again." >&2' EXIT
 # A route can be moved only to a service that declares it, so the new containers stay.
 foreign=$(list_foreign_routes "$names" | comm -13 <(echo "$known_foreign") -)
-[[ -z $foreign ]] || { printf 'The new containers have routes of another service:\n%s\n' "$foreign" >&2; exit 1; }
+if [[ -n $foreign ]]; then
+  printf 'The new containers have routes of another service:\n%s\n' "$foreign" >&2
+  echo "Move a route only if this service should have it. Otherwise, remove it from the label." >&2
+  [[ -z $lost ]] || echo "The next run needs DROP_ROUTES=1 too." >&2
+  exit 1
+fi
 if [[ -n $old ]]; then
   for name in $old_names; do
     instances=$(list_instances "$name" "$old")
