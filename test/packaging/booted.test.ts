@@ -97,12 +97,13 @@ routes = ["store.localhost/v:strip"]
 END
 systemctl start roster`;
 
-/** The check of an include file writes next to nginx.conf, which the sandbox must allow. */
-const INCLUDES_SCRIPT = `for name in good broken; do
+const NEW_ROUTES_SCRIPT = `for name in good broken; do
   curl --silent --fail -X PUT http://127.0.0.1:2379/kv//catalog/$name/1 \\
     -d '{"ip": "127.0.0.1", "port": 2379, "routes": ["'$name'.localhost/v:strip"]}'
-done
-mkdir /etc/confd/templates/routes.d
+done`;
+
+/** The check of an include file writes next to nginx.conf, which the sandbox must allow. */
+const INCLUDES_SCRIPT = `mkdir /etc/confd/templates/routes.d
 cd /etc/confd/templates/routes.d
 echo 'map $host $from_global { default global; }' > global.conf
 echo 'add_header X-All $from_global;' > all-hosts.conf
@@ -112,11 +113,13 @@ echo 'auth_basci secret;' > broken.localhost.conf`;
 async function expectIncludesToApply(systemd: BootedSystemd): Promise<void> {
   const request = (name: string) => systemd.run(`curl --silent --include http://${name}.localhost/v/version || true`);
   await systemd.run(INCLUDES_SCRIPT);
+  const listFailing = () => systemd.run(`${CTL} failing 2>&1 || true`);
+  await expect.poll(listFailing, POLL_OPTIONS).toContain('broken.localhost.conf');
+  // A route that is served before its file is read would stay served.
+  await systemd.run(NEW_ROUTES_SCRIPT);
   await expect.poll(() => request('good'), POLL_OPTIONS).toMatch(/^HTTP\S+ 200.*X-All: global.*X-Host: good/s);
   await expect.poll(() => request('broken'), POLL_OPTIONS).toMatch(/^HTTP\S+ 503/);
   await expect.poll(() => request('store'), POLL_OPTIONS).toMatch(/^HTTP\S+ 200(?!.*X-Host).*X-All: global/s);
-  const listFailing = () => systemd.run(`${CTL} failing 2>&1 || true`);
-  await expect.poll(listFailing, POLL_OPTIONS).toContain('broken.localhost.conf');
   const journal = () => systemd.run('journalctl --unit roster-confd --output cat');
   await expect.poll(journal, POLL_OPTIONS).toMatch(/unknown directive \S+auth_basci\S+ in broken\.localhost\.conf:1/);
   await systemd.run(`rm -r /etc/confd/templates/routes.d/*
