@@ -15,6 +15,7 @@ import { type PollVerdict, pollUntil } from './wait-until.ts';
 /** What one renderer reports about one drained instance. */
 interface Link {
   readonly node: string;
+  readonly name: string;
   readonly id: string;
   /** `uncounted` if the renderer cannot tell, and `pending` if it cannot tell yet. */
   readonly connections: number | 'pending' | 'uncounted';
@@ -32,13 +33,7 @@ export async function waitForOpenRequests(
 ): Promise<void> {
   const startMs = performance.now();
   const first = await readFleet(context, scope);
-  const drained = [...groupBy(targets, ({ name }) => name)].flatMap(([name, own]) =>
-    listInstanceRecords(first, name)
-      .map(({ instance }) => instance)
-      .filter(
-        (instance) => isOutOfService(instance) && instance.port !== 0 && own.some(({ id }) => id === instance.id),
-      ),
-  );
+  const drained = listDrained(first, targets);
   const uncounted = listLinks(first, drained).filter(({ connections }) => connections === 'uncounted');
   if (uncounted.length > 0)
     context.warn(`Warning: requests from ${listNames(uncounted, 'node')} may still be open; they cannot be counted`);
@@ -48,7 +43,7 @@ export async function waitForOpenRequests(
     const verdict = await pollUntil(context, scope, endMs - performance.now(), (view): PollVerdict<undefined> => {
       const doubt = findDoubt(view, instances);
       if (doubt !== undefined) return { state: 'failed', reason: doubt };
-      const links = listLinks(view, instances);
+      const links = followLinks(first, view, listDrained(view, instances));
       const open = describeOpen(links);
       if (open !== undefined && !isAnnounced) context.warn(`Waiting up to ${formatDuration(limitMs)} for ${open}.`);
       isAnnounced ||= open !== undefined;
@@ -64,6 +59,15 @@ export async function waitForOpenRequests(
       throw new CommandError(`timed out after ${formatDuration(deadline.timeoutMs)}: waiting for ${verdict.reason}`);
     context.warn(`Warning: stopped waiting after ${formatDuration(limitMs)} for ${verdict.reason}`);
   }
+}
+
+function listDrained(view: FleetView, targets: readonly InstanceName[]): Instance[] {
+  return [...groupBy(targets, ({ name }) => name)].flatMap(([name, own]) => {
+    const ids = new Set(own.map(({ id }) => id));
+    return listInstanceRecords(view, name)
+      .map(({ instance }) => instance)
+      .filter((instance) => isOutOfService(instance) && instance.port !== 0 && ids.has(instance.id));
+  });
 }
 
 function findLongestTimeout({ routes }: Instance): number {
@@ -87,9 +91,20 @@ function listLinks(view: FleetView, instances: readonly Instance[]): Link[] {
       // The caller warns about a file that keeps sending requests.
       if (applied === undefined || applied.unusable?.includes(id)) return [];
       const entry = applied.drained?.find((each) => each.id === id);
-      return { node, id, connections: entry === undefined ? 'uncounted' : (entry.connections ?? 'pending') };
+      return { node, name, id, connections: entry === undefined ? 'uncounted' : (entry.connections ?? 'pending') };
     }),
   );
+}
+
+/** A count that vanishes is pending, because a renderer that restarts removes its reports while its proxy keeps running. */
+function followLinks(first: FleetView, view: FleetView, instances: readonly Instance[]): Link[] {
+  const listCounted = (each: FleetView): Link[] =>
+    listLinks(each, instances).filter(({ connections }) => connections !== 'uncounted');
+  const identify = ({ node, name, id }: Link): string => JSON.stringify([node, name, id]);
+  const current = listCounted(view);
+  const known = new Set(current.map(identify));
+  const vanished = listCounted(first).filter((link) => link.connections !== 0 && !known.has(identify(link)));
+  return [...current, ...vanished.map((link): Link => ({ ...link, connections: 'pending' }))];
 }
 
 function describeOpen(links: readonly Link[]): string | undefined {
