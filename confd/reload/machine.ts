@@ -9,32 +9,25 @@
  *
  *     stage --> write --> reload --ok--> commit
  *                           | failed       ^
- *                           v              | ok: the candidates are at fault
+ *                           v              | ok: the candidates become suspects
  *                        restore ----> reload again
- *                                          | failed: the service is at fault
+ *                                          | failed: the service is down
  *                                          v
  *                                        outage
  *
- * Sets with `rollback` are restored to the files that the service last loaded, and so are the sets of a rollout except
- * during an outage. Other sets are restored only from an edit to the files before it. If nothing is restored, the first
- * failure is already an outage. A minimum interval delays reloads, but neither new writes nor a rollback.
+ * Sets with `rollback` are restored to the files that the service last loaded. Other sets are restored only from an edit
+ * to the files before it. If nothing is restored, the first failure is already an outage. A minimum interval delays
+ * reloads, but neither new writes nor a rollback.
  *
- * Retries (retries.ts):
- *
- * - A failed check or write is retried with the fast backoff, from 1 s to 30 s.
- * - A candidate that was rolled back is a suspect until it is loaded or fails a check or write, even if its content
- *   changes. Reloads alternate between suspects and other changes.
- * - A suspect that failed alone is retried with the slow backoff, from a minute to an hour, plus jitter.
- * - Suspects that failed together are bisected, breadth first: by resource, then by the keys that changed them. After
- *   two failures in a row, single ones are tried until one is loaded; if five of them fail, bisection continues with
- *   the slow backoff. Those that have failed alone are later retried together, and bisected again.
- * - A reload can be a restart, so each rollback pauses these retries for a multiple of the time that the failure took.
- * - New content resets a suspect's backoff to its minimum. Unless they are edits, all changed suspects are also tried
- *   at once, together. If that fails, the next step of their bisection follows. If a key changes only a few suspects
- *   of a retry, they start a bisection of their own.
+ * - A failed check or write is retried with the fast backoff (failed-checks.ts).
+ * - What a running service has rejected is a suspect until it is loaded or fails a check (suspects.ts). That includes
+ *   what the service has died of. Reloads alternate between suspects and other changes.
+ * - A reload can be a restart, so each rollback pauses the suspects for a multiple of the time that the failure took.
+ *   New content for a suspect ends that pause.
+ * - A service that is down has rejected nothing, and may need new files in order to start. During an outage, every set
+ *   therefore gets its first candidate that is no suspect.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
- *   new content, which includes a fallback. In between, sets with `rollback` keep their previous files and all others
- *   keep their first candidate that is no suspect.
+ *   new content, which includes a fallback. The previous files are tried after new content, and after every few retries.
  *
  * Invariants:
  *
@@ -45,33 +38,33 @@
  * 4. A set stays `pending` until a reload succeeds.
  */
 import type { Failure } from '../events.ts';
+import { type BackoffRange, computeDelayMs, SLOW_BACKOFF } from './backoff.ts';
+import type { Candidate } from './candidate.ts';
+import { type FailedCheck, findCheckRetryMs, findFailedCheck, recordCheck, reviseChecks } from './failed-checks.ts';
 import {
-  type Candidate,
-  computeDelayMs,
-  findRetryMs,
-  indexRetries,
-  isNextInRetry,
-  isUnscheduled,
+  addSuspects,
+  findDueMs,
+  indexBatches,
   joinRejectedEdits,
-  type Retry,
-  type RetryTable,
-  type RetryTiming,
-  recordFailedChecks,
-  recordRollback,
+  recordRejection,
   recordSuccess,
-  recordSuspects,
-  recordUnscheduledRollback,
-  removeCandidates,
-  reviseRetries,
-  SLOW_BACKOFF,
-  separateChanged,
-} from './retries.ts';
+  removeSuspects,
+  reviseSuspects,
+  type SuspectPolicy,
+  type SuspectQueue,
+  selectAttempt,
+} from './suspects.ts';
 
 /** A longer failure does not lengthen the pause. */
 const DISRUPTION_MS_MAX = 5_000;
+/** During an outage, the previous files are tried only now and then, because the service could start with them. */
+const RETRIES_PER_ROLLBACK = 4;
 const EARLIER_ROLLBACK: Failure = { stage: 'reload', message: 'an earlier run has rolled back this file' };
 
-export interface Policy extends RetryTiming {
+export interface Policy extends SuspectPolicy {
+  readonly fastBackoff: BackoffRange;
+  /** Whether what an earlier run has rolled back is tried at once, as it must be in a run that cannot wait. */
+  readonly retriesAtStart: boolean;
   /** The pause after a rollback, relative to the time from the failed reload to the end of the rollback. */
   readonly pauseFactor: number;
   /** How long a staged set waits for the checks of other sets, in order to share their reload. */
@@ -84,8 +77,6 @@ export interface Policy extends RetryTiming {
 
 export interface SetOptions {
   readonly rollback: boolean;
-  /** Restores the set even without `rollback`, until an outage shows that the previous files do not work either. */
-  readonly triesPrevious: boolean;
   /** Whether the `write` step includes a check of the files in place. */
   readonly checksInPlace: boolean;
   readonly minReloadIntervalMs: number;
@@ -110,15 +101,18 @@ export interface SetState {
   /** The candidate on disk. Undefined if the files were restored or have not been compared yet. */
   readonly written: Candidate | undefined;
   readonly disk: Disk;
+  readonly failedChecks: readonly FailedCheck[];
   /** The last failure of a candidate that was no longer offered by then. It only serves to be reported. */
   readonly supersededFailure?: Failure;
 }
 
 export interface ReloadFailure extends Failure {
   readonly isHarmful: boolean;
+  /** Whether the reload action itself succeeded, which shows that the service was running. */
+  readonly isDelivered: boolean;
 }
 
-interface Rollback {
+export interface Rollback {
   readonly failure: ReloadFailure;
   /** When the failed reload began. */
   readonly sinceMs: number;
@@ -147,14 +141,12 @@ export interface GroupState {
   /** Only the sets that have not loaded their first candidate. */
   readonly sets: ReadonlyMap<string, SetState>;
   readonly step: ReloadStep | undefined;
-  readonly retries: RetryTable;
+  readonly suspects: SuspectQueue;
   readonly outage: Outage | undefined;
   /** Whether the service needs a reload even if no set is pending. */
   readonly mustStart: boolean;
   readonly isClosed: boolean;
   readonly wasLastReloadRetry: boolean;
-  /** Whether changed suspects have failed since the last scheduled retry. */
-  readonly hasUnscheduledFailed: boolean;
   readonly pauseEndMs: number;
   readonly lastReloadMs: number;
   readonly lastUnconfirmedMs: number;
@@ -167,8 +159,8 @@ export interface FileSetOffer {
   readonly candidates: readonly Candidate[] | undefined;
   /** What an earlier run left behind. */
   readonly disk?: Disk;
-  /** Set if the set has failed alone in an earlier run, with the content of its first candidate or with another. */
-  readonly rejection?: 'same' | 'changed' | undefined;
+  /** The candidates that an earlier run has rolled back, with the same content or with another. */
+  readonly rejections?: Readonly<Record<'same' | 'changed', readonly Candidate[]>> | undefined;
 }
 
 export interface SetResult {
@@ -198,17 +190,18 @@ export type GroupEvent =
 export const INITIAL_STATE: GroupState = {
   sets: new Map(),
   step: undefined,
-  retries: [],
+  suspects: [],
   outage: undefined,
   mustStart: false,
   isClosed: false,
   wasLastReloadRetry: false,
-  hasUnscheduledFailed: false,
   pauseEndMs: Number.NEGATIVE_INFINITY,
   lastReloadMs: Number.NEGATIVE_INFINITY,
   lastUnconfirmedMs: Number.NEGATIVE_INFINITY,
   lastRestoreMs: Number.NEGATIVE_INFINITY,
 };
+
+const NEW_SET = { candidates: undefined, staged: undefined, written: undefined, disk: 'loaded', failedChecks: [] } as const;
 
 /** The driver must run each new `step` and each new `staged` of the result, and report their outcomes. */
 export function transition(state: GroupState, event: GroupEvent, policy: Policy, nowMs: number): GroupState {
@@ -246,8 +239,9 @@ export function transition(state: GroupState, event: GroupEvent, policy: Policy,
 /** When the next `tick` is due, if no event comes first. */
 export function findNextTickMs(state: GroupState, policy: Policy, nowMs: number): number {
   const times = [
-    ...state.retries.map((retry) => findRetryMs(retry, policy)),
-    ...[...state.sets.values()].flatMap(({ options, staged, disk }) => [
+    ...state.suspects.map((batch) => findDueMs(batch, policy)),
+    ...[...state.sets.values()].flatMap(({ options, staged, disk, failedChecks }) => [
+      ...failedChecks.map((check) => findCheckRetryMs(check, policy)),
       state.lastReloadMs + options.minReloadIntervalMs,
       staged?.isChecked ? staged.sinceMs + policy.slowCheckWaitMs : nowMs,
       staged?.isChecked ? state.lastUnconfirmedMs + policy.unconfirmedReloadWaitMs : nowMs,
@@ -267,23 +261,25 @@ function offerCandidates(
 ): GroupState {
   const sets = new Map(state.sets);
   const newEdits: Candidate[] = [];
-  const changed: Candidate[] = [];
   for (const { set, options, candidates, disk } of offers) {
-    const earlier = sets.get(set) ?? { candidates: undefined, staged: undefined, written: undefined, disk: 'loaded' };
-    sets.set(set, { ...earlier, options, candidates, disk: disk ?? earlier.disk });
-    for (const each of candidates ?? []) if (!earlier.candidates?.some(({ id }) => id === each.id)) changed.push(each);
+    const earlier: Omit<SetState, 'options'> = sets.get(set) ?? NEW_SET;
+    const failedChecks = reviseChecks(earlier.failedChecks, candidates ?? []);
+    sets.set(set, { ...earlier, options, candidates, failedChecks, disk: disk ?? earlier.disk });
     const [newest] = candidates ?? [];
     if (newest?.edit !== undefined && newest.edit !== earlier.candidates?.[0]?.edit) newEdits.push(newest);
   }
-  let retries = separateChanged(joinRejectedEdits(state.retries, newEdits), changed, nowMs);
-  for (const kind of policy.canReload ? ['changed', 'same'] : []) {
-    const suspects = offers.flatMap(({ candidates, rejection }) => (rejection === kind ? (candidates?.[0] ?? []) : []));
-    retries = recordSuspects(retries, suspects, EARLIER_ROLLBACK, nowMs);
+  let suspects = joinRejectedEdits(state.suspects, newEdits);
+  for (const content of policy.canReload ? (['changed', 'same'] as const) : []) {
+    const candidates = offers.flatMap(({ rejections }) => rejections?.[content] ?? []);
+    const isNew = content === 'changed';
+    // At boot, the service could read the files during their retry, and fail to start.
+    const kind = isNew || policy.retriesAtStart ? 'untried' : 'rejected';
+    suspects = addSuspects(suspects, { candidates, failure: EARLIER_ROLLBACK, kind, isNew, failedMs: nowMs });
   }
-  return { ...state, sets, retries };
+  return { ...state, sets, suspects };
 }
 
-/** Forgets finished sets, retries of superseded candidates, and an outage that has nothing left to load. */
+/** Forgets finished sets, superseded suspects, and an outage that has nothing left to load. */
 function prune(state: GroupState): GroupState {
   const isFinished = (set: string, { candidates, staged, written, disk }: SetState): boolean =>
     disk === 'loaded' &&
@@ -291,55 +287,38 @@ function prune(state: GroupState): GroupState {
     !state.step?.sets.has(set) &&
     (candidates?.[0] === undefined || candidates[0] === written);
   const sets = new Map([...state.sets].filter(([set, each]) => !isFinished(set, each)));
-  const retries = reviseRetries(state.retries, listOffered({ ...state, sets }));
-  return { ...state, sets, retries, outage: hasPendingWork(state) ? state.outage : undefined };
+  const suspects = reviseSuspects(state.suspects, listOffered({ ...state, sets }));
+  const hasNewContent = suspects.some((batch) => batch.isNew && !state.suspects.includes(batch));
+  const pauseEndMs = hasNewContent ? Number.NEGATIVE_INFINITY : state.pauseEndMs;
+  const outage = hasPendingWork(state) ? state.outage : undefined;
+  // New content may end an outage, so it is no suspect during one.
+  return { ...state, sets, suspects: suspects.filter(({ isNew }) => !(isNew && outage)), outage, pauseEndMs };
 }
 
 /** A staged candidate is written even if a newer one is offered, so that steady changes cannot starve a slow check. */
 function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupState {
   const { outage, step, isClosed } = state;
-  const { isDue, isRetry } = classifyCandidates(state, policy, nowMs);
+  const findBatch = indexBatches(state.suspects);
+  const findInAttempt = indexBatches(nowMs < state.pauseEndMs ? [] : selectAttempt(state.suspects, policy, nowMs));
   const mustReloadFirst = isReloadDue(state, policy, nowMs);
-  const stage = (set: string, { options, candidates, staged, written, disk }: SetState): Staged | undefined => {
+  const stage = (set: string, { candidates, staged, written, disk, failedChecks }: SetState): Staged | undefined => {
     if (step?.sets.has(set) || staged?.isChecked === false) return staged;
     if (isClosed || disk === 'unchecked') return undefined;
     // A staged retry is dropped once it is no longer next.
-    if (staged !== undefined && (!staged.isRetry || (isRetry(staged.candidate) && isDue(staged.candidate))))
-      return staged;
-    const due = candidates?.filter(isDue) ?? [];
+    if (staged !== undefined && (!staged.isRetry || findInAttempt(staged.candidate))) return staged;
+    const due = (candidates ?? []).filter((each) => {
+      if (findBatch(each) !== undefined) return findInAttempt(each) !== undefined;
+      const check = findFailedCheck(failedChecks, each);
+      return check === undefined || findCheckRetryMs(check, policy) <= nowMs;
+    });
     const candidate = due.find((each) => !hasTried(outage, [each])) ?? due[0];
     if (candidate === undefined || candidate === written) return undefined;
+    const isRetry = findBatch(candidate) !== undefined;
     // A reload waits for the pending sets that are staged, so staging them again and again would starve it.
-    if (disk === 'pending' && (isRetry(candidate) || (written !== undefined && mustReloadFirst))) return undefined;
-    // During an outage, the previous files stay in place until the retry.
-    if (options.rollback && isBackingOff(outage, [candidate], nowMs)) return undefined;
-    return { candidate, sinceMs: nowMs, isChecked: false, isRetry: isRetry(candidate) };
+    if (disk === 'pending' && ((isRetry && !outage) || (written !== undefined && mustReloadFirst))) return undefined;
+    return { candidate, sinceMs: nowMs, isChecked: false, isRetry };
   };
   return updateSets(state, state.sets.keys(), (each, set) => ({ staged: stage(set, each) }));
-}
-
-function classifyCandidates(
-  state: GroupState,
-  policy: Policy,
-  nowMs: number,
-): Record<'isDue' | 'isRetry', (candidate: Candidate) => boolean> {
-  const { outage, retries } = state;
-  const findEntry = indexRetries(retries);
-  // New content may end an outage, so it is no suspect during one.
-  const findRetry: typeof findEntry = (each) => (outage && findEntry(each)?.isChanged ? undefined : findEntry(each));
-  const hasWaited = (retry: Retry): boolean => findRetryMs(retry, policy) <= nowMs;
-  const dueRetry = outage ? undefined : retries.find((retry) => retry.cause === 'rollback' && hasWaited(retry));
-  const areChangesNext =
-    !(dueRetry && state.hasUnscheduledFailed) && listOffered(state).some((each) => findRetry(each)?.isChanged);
-  return {
-    isDue(candidate) {
-      const entry = findRetry(candidate);
-      if (entry?.retry.cause !== 'rollback') return entry === undefined || hasWaited(entry.retry);
-      if (areChangesNext) return entry.isChanged;
-      return entry.retry === dueRetry && isNextInRetry(entry) && nowMs >= state.pauseEndMs;
-    },
-    isRetry: (candidate) => findRetry(candidate)?.retry.cause === 'rollback',
-  };
 }
 
 function beginStep(state: GroupState, policy: Policy, nowMs: number): GroupState {
@@ -361,7 +340,7 @@ function selectWrites(state: GroupState, policy: Policy, nowMs: number): Readonl
   const retry = selectSets(state, ({ staged }) => staged?.isRetry === true);
   const changes = selectSets(state, ({ staged }) => staged?.isRetry === false && staged.isChecked);
   const isRetryNext = changes.size === 0 || !state.wasLastReloadRetry;
-  if (retry.size > 0 && !isChecking(true) && isRetryNext && !hasPendingWork(state))
+  if (retry.size > 0 && !isChecking(true) && isRetryNext && (state.outage || !hasPendingWork(state)))
     return hasIntervalPassed(state, retry, nowMs) ? retry : new Set();
   const hasWaited = listSets(state, changes).some(({ staged }) => nowMs >= staged!.sinceMs + policy.slowCheckWaitMs);
   return hasWaited || !isChecking(false) ? changes : new Set();
@@ -371,8 +350,7 @@ function beginReload(state: GroupState, policy: Policy, nowMs: number): GroupSta
   const sets = selectSets(state, ({ disk }) => disk === 'pending');
   if (!isReloadDue(state, policy, nowMs) || listSets(state, sets).some(({ staged }) => staged !== undefined))
     return state;
-  const findRetry = indexRetries(state.retries);
-  const wasLastReloadRetry = listWritten(state, sets).some((candidate) => findRetry(candidate) !== undefined);
+  const wasLastReloadRetry = listWritten(state, sets).some(indexBatches(state.suspects));
   return { ...state, step: { kind: 'reload', sets }, lastReloadMs: nowMs, wasLastReloadRetry };
 }
 
@@ -403,39 +381,43 @@ function applyResults(
   succeed: (each: SetState, result: SetResult) => Partial<SetState>,
 ): GroupState {
   const bySet = new Map(results.filter(({ set }) => state.sets.has(set)).map((result) => [result.set, result]));
+  const failures: [Candidate, Failure][] = [];
+  const cleared: Candidate[] = [];
   const next = updateSets(state, bySet.keys(), (each, set) => {
     const result = bySet.get(set)!;
-    return { ...(result.failure === undefined ? succeed(each, result) : { staged: undefined }), disk: result.disk };
-  });
-  const failures: [Candidate, Failure][] = [];
-  const passed: Candidate[] = [];
-  for (const { set, failure, disk } of bySet.values()) {
-    const { candidate, isRetry } = state.sets.get(set)!.staged!;
+    const [{ failure, disk }, { candidate, isRetry }] = [result, each.staged!];
+    const change = failure === undefined ? succeed(each, result) : { staged: undefined };
+    // A check in place is still to come.
+    if (change.staged !== undefined) return { ...change, disk };
     if (failure !== undefined) failures.push([candidate, failure]);
-    else if (next.sets.get(set)!.written === candidate && !(isRetry && disk === 'pending')) passed.push(candidate);
-  }
-  const retries = recordFailedChecks(recordSuccess(state.retries, passed, nowMs), failures, nowMs);
-  return noteSuperseded({ ...next, retries }, failures);
+    if (failure !== undefined || !(isRetry && disk === 'pending')) cleared.push(candidate);
+    const failedChecks = reviseChecks(recordCheck(each.failedChecks, candidate, failure, nowMs), each.candidates ?? []);
+    return { ...change, disk, failedChecks };
+  });
+  return noteSuperseded({ ...next, suspects: removeSuspects(state.suspects, cleared) }, failures);
 }
 
 function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: Policy, nowMs: number): GroupState {
-  const { sets: reloaded, rollback } = state.step!;
-  if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs);
+  const { step, outage } = state;
+  const { sets: reloaded, rollback } = step!;
+  if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs, isRejection(rollback, failure));
+  const tried = listWritten(state, reloaded);
+  const triesPrevious = !hasTried(outage, tried) || (outage!.doublings + 1) % RETRIES_PER_ROLLBACK === 0;
   // After a failed write, the files on disk may still be those of an edit.
   const mayBeEdit = ({ written }: SetState): boolean => written === undefined || written.edit !== undefined;
-  const isRestored = (each: SetState): boolean =>
-    each.options.rollback || (each.options.triesPrevious && state.outage === undefined) || mayBeEdit(each);
+  const isRestored = (each: SetState): boolean => triesPrevious && (each.options.rollback || mayBeEdit(each));
   const sets = selectSets(state, (each, set) => reloaded.has(set) && isRestored(each));
-  const begun = {
-    failure,
-    sinceMs: state.lastReloadMs,
-    tried: listWritten(state, reloaded),
-    restored: new Set<string>(),
-  };
+  const begun = { failure, sinceMs: state.lastReloadMs, tried, restored: new Set<string>() };
   if (sets.size === 0) return recordOutage(state, begun, policy, nowMs);
   // The other sets stay in the step, so that nothing is staged for them.
   return { ...state, step: { kind: 'restore', sets: reloaded, rollback: { ...begun, restored: sets } } };
 }
+
+/** Whether this outcome of a rollback's reload blames the candidates: the service works without them, or has died of them. */
+export const isRejection = (rollback: Rollback, failure: ReloadFailure | undefined): boolean =>
+  failure === undefined || (rollback.failure.isDelivered && !failure.isDelivered);
+
+export const listRestored = ({ tried, restored }: Rollback): Candidate[] => tried.filter(({ set }) => restored.has(set));
 
 function finishRestore(state: GroupState, results: readonly SetResult[], policy: Policy, nowMs: number): GroupState {
   const { sets, rollback } = state.step!;
@@ -453,39 +435,54 @@ function commit(state: GroupState, policy: Policy, nowMs: number): GroupState {
   const { sets, rollback } = state.step!;
   const next: GroupState = {
     ...updateSets(state, sets, () => ({ disk: 'loaded' })),
-    retries: recordSuccess(state.retries, listWritten(state, sets), nowMs),
+    suspects: recordSuccess(state.suspects, listWritten(state, sets)),
     step: undefined,
     outage: undefined,
     mustStart: false,
-    hasUnscheduledFailed: state.hasUnscheduledFailed && !state.wasLastReloadRetry,
   };
-  if (rollback === undefined) return next;
-  const { failure, sinceMs, tried, restored } = rollback;
-  const suspects = tried.filter(({ set }) => restored.has(set));
-  const hasUnscheduledFailed = isUnscheduled(next.retries, suspects, policy, sinceMs);
-  const record = hasUnscheduledFailed ? recordUnscheduledRollback : recordRollback;
-  const retries = record(next.retries, suspects, failure, policy, nowMs);
-  const pauseEndMs = nowMs + policy.pauseFactor * Math.min(nowMs - sinceMs, DISRUPTION_MS_MAX);
-  const failures = suspects.length === 1 ? [[suspects[0]!, failure] as const] : [];
-  return noteSuperseded({ ...next, retries, hasUnscheduledFailed, pauseEndMs }, failures);
+  return rollback === undefined ? next : reject(next, listRestored(rollback), rollback, policy, nowMs);
 }
 
-function recordOutage(state: GroupState, { failure, tried }: Rollback, policy: Policy, nowMs: number): GroupState {
-  const earlier = state.outage;
+function reject(
+  state: GroupState,
+  rejected: readonly Candidate[],
+  { failure, sinceMs }: Rollback,
+  policy: Policy,
+  nowMs: number,
+): GroupState {
+  const suspects = recordRejection(state.suspects, rejected, failure, nowMs);
+  const pauseEndMs = nowMs + policy.pauseFactor * Math.min(nowMs - sinceMs, DISRUPTION_MS_MAX);
+  return noteSuperseded({ ...state, suspects, pauseEndMs }, rejected.length === 1 ? [[rejected[0]!, failure]] : []);
+}
+
+function recordOutage(
+  state: GroupState,
+  rollback: Rollback,
+  policy: Policy,
+  nowMs: number,
+  hasDied = false,
+): GroupState {
+  const [{ failure }, earlier] = [rollback, state.outage];
+  const findBatch = indexBatches(state.suspects);
+  // What a running service has rejected before is still suspect.
+  const rejected = new Set(listRestored(rollback).filter((each) => hasDied || findBatch(each)?.isNew === false));
+  const tried = rollback.tried.filter((each) => !rejected.has(each));
   // A failed `haproxy -sf` removes the runtime socket, so later reloads cannot tell that HAProxy is running.
   const isHarmful = failure.isHarmful || earlier?.failure.isHarmful === true;
   const doublings = hasTried(earlier, tried) ? earlier!.doublings + 1 : 0;
+  const ids = new Map([...(earlier?.tried ?? []), ...tried.map((each) => [toTriedKey(each), each.id] as const)]);
+  for (const each of rejected) ids.delete(toTriedKey(each));
   const outage: Outage = {
     failure: { ...failure, isHarmful },
-    tried: new Map([...(earlier?.tried ?? []), ...tried.map((each) => [toTriedKey(each), each.id] as const)]),
+    tried: ids,
     doublings,
     retryMs: nowMs + computeDelayMs(isHarmful ? SLOW_BACKOFF : policy.fastBackoff, doublings),
   };
-  const failures = tried.map((candidate) => [candidate, failure] as const);
-  return noteSuperseded(
-    { ...state, step: undefined, outage, retries: removeCandidates(state.retries, tried) },
-    failures,
+  const next = noteSuperseded(
+    { ...state, step: undefined, outage, suspects: removeSuspects(state.suspects, tried) },
+    tried.map((candidate) => [candidate, failure] as const),
   );
+  return rejected.size === 0 ? next : reject(next, [...rejected], rollback, policy, nowMs);
 }
 
 function noteSuperseded(state: GroupState, failures: readonly (readonly [Candidate, Failure])[]): GroupState {
@@ -512,9 +509,9 @@ export const hasPendingWork = (state: GroupState): boolean =>
 const hasIntervalPassed = (state: GroupState, sets: ReadonlySet<string>, nowMs: number): boolean =>
   listSets(state, sets).every(({ options }) => nowMs >= state.lastReloadMs + options.minReloadIntervalMs);
 
-/** Only serves to look up retries, so it is empty if there are none. */
-const listOffered = ({ sets, retries }: GroupState): Candidate[] =>
-  retries.length === 0 ? [] : [...sets.values()].flatMap(({ candidates }) => candidates ?? []);
+/** Only serves to revise the suspects, so it is empty if there are none. */
+const listOffered = ({ sets, suspects }: GroupState): Candidate[] =>
+  suspects.length === 0 ? [] : [...sets.values()].flatMap(({ candidates }) => candidates ?? []);
 
 const listSets = (state: GroupState, sets: ReadonlySet<string>): SetState[] =>
   [...sets].flatMap((set) => state.sets.get(set) ?? []);

@@ -2,7 +2,7 @@
 
 import { onAbort, sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import { type Command, describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
+import { type Command, type CommandResult, describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
 import type { ReloadVerdict } from './observe/observation.ts';
@@ -55,7 +55,7 @@ export class HarmfulReloadError extends Error {
 /** Delay between probe attempts. */
 const PROBE_INTERVAL_MS = 500;
 
-/** Retries a probe until it succeeds. Returns the last attempt's error on timeout. */
+/** Retries a probe until it succeeds. On timeout, returns the error of the last attempt that finished. */
 async function probe(
   command: Command,
   timeoutMs: number,
@@ -63,12 +63,13 @@ async function probe(
   secrecy: RedactionPolicy,
 ): Promise<Error | undefined> {
   const endMs = performance.now() + timeoutMs;
-  for (;;) {
-    const result = redactResult(await runCommand(command, Math.max(1, endMs - performance.now())), secrecy);
+  for (let reported: CommandResult | undefined; ; ) {
+    const result = await runCommand(command, reported ? Math.max(1, endMs - performance.now()) : timeoutMs);
     const failure = findFailure();
     if (result.ok || failure !== undefined) return failure;
+    if (reported === undefined || result.exit !== undefined) reported = redactResult(result, secrecy);
     if (performance.now() + PROBE_INTERVAL_MS >= endMs) {
-      return new Error(`the post-reload probe failed: ${describeCommandFailure(formatCommand(command), result)}`);
+      return new Error(`the post-reload probe failed: ${describeCommandFailure(formatCommand(command), reported)}`);
     }
     await sleep(PROBE_INTERVAL_MS);
   }

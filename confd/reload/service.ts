@@ -31,6 +31,8 @@ export interface ReloadRequest {
 
 export interface ReloadOutcome {
   readonly error: Error | undefined;
+  /** Whether the action succeeded, whatever its confirmations and probes found. */
+  readonly isDelivered: boolean;
   /** Whether success proves that the service uses the files of the resource with these steps. */
   confirms(steps: ReloadSteps): boolean;
 }
@@ -42,6 +44,7 @@ export class ReloadedService {
   /** Set if the child has exited since the last reload began. */
   #exitError: Error | undefined;
   #failsOnExit = false;
+  #isDelivered = false;
 
   constructor(action: ReloadAction, settings: ServiceSettings, listener: ChildListener) {
     this.#action = action;
@@ -83,7 +86,7 @@ export class ReloadedService {
     this.#failsOnExit = failsOnExit;
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     this.#failsOnExit = false;
-    return { error, confirms };
+    return { error, confirms, isDelivered: this.#isDelivered };
   }
 
   /** Stops the child, unless `leaveChild` is set. */
@@ -103,6 +106,7 @@ export class ReloadedService {
     if (child !== undefined && confirming.length > 0) child.hasRestarted = false;
     const result = await (action.kind === 'child' ? child!.reload() : runAction(action, timeoutMs));
     this.#exitError = undefined;
+    this.#isDelivered = result.ok;
     const results = await Promise.all(observations.map((observation) => observation(result)));
     return results.find(({ ok }) => !ok) ?? result;
   }

@@ -1,7 +1,9 @@
 /** Derives what to report about each set of files from the state of machine.ts. */
 import type { Failure } from '../events.ts';
+import type { Candidate } from './candidate.ts';
+import { findCheckRetryMs, findFailedCheck } from './failed-checks.ts';
 import { type GroupState, hasTried, type Policy, type SetState } from './machine.ts';
-import { findRetryMs, indexRetries, isBisecting, type RetryLookup } from './retries.ts';
+import { type BatchLookup, findDueMs, indexBatches, isWaiting } from './suspects.ts';
 
 export type SetStatus =
   /** `failure` belongs to an earlier candidate. */
@@ -25,15 +27,15 @@ export type SetStatus =
 
 /** Omits the sets that have nothing left to do: their first candidate is loaded, or their render has failed. */
 export function listStatuses(state: GroupState, policy: Policy): Map<string, SetStatus> {
-  const findRetry = indexRetries(state.retries);
-  return new Map([...state.sets].map(([set, each]) => [set, findStatus(state, set, each, findRetry, policy)]));
+  const findBatch = indexBatches(state.suspects);
+  return new Map([...state.sets].map(([set, each]) => [set, findStatus(state, set, each, findBatch, policy)]));
 }
 
 function findStatus(
   { step, outage, pauseEndMs }: GroupState,
   set: string,
-  { candidates = [], staged, written, disk, supersededFailure }: SetState,
-  findRetry: RetryLookup,
+  { options, candidates = [], staged, written, disk, failedChecks, supersededFailure }: SetState,
+  findBatch: BatchLookup,
   policy: Policy,
 ): SetStatus {
   if (step?.rollback?.restored.has(set)) {
@@ -41,27 +43,28 @@ function findStatus(
     return { kind: 'rolling-back', failure, isSoleSuspect: step.sets.size === 1 && tried[0]?.id === candidates[0]?.id };
   }
   const isRetrying = staged !== undefined || step?.sets.has(set) === true;
-  const usable = candidates.find((candidate) => findRetry(candidate)?.isChanged ?? true);
+  const isUsable = (each: Candidate): boolean =>
+    findFailedCheck(failedChecks, each) === undefined && findBatch(each)?.isNew !== false;
+  const usable = candidates.find(isUsable);
   const isFallback = usable !== undefined && written !== undefined && written.edit === undefined && disk === 'loaded';
   const blocked = usable === undefined ? candidates.at(-1) : isFallback ? candidates[0] : undefined;
-  const { retry, batch } = (blocked && findRetry(blocked)) ?? {};
-  if (retry !== undefined && batch !== undefined) {
-    const retryMs = Math.max(findRetryMs(retry, policy), retry.cause === 'rollback' ? pauseEndMs : 0);
-    if (batch.hasFailed || !isBisecting(retry)) {
-      const suspicion = batch.hasFailed ? '' : ' (other changes shared this reload)';
-      const restored = retry.cause === 'rollback' && !isFallback ? '; rolled back to the previous files' : '';
-      const kind = isFallback ? 'fallback' : 'failed';
-      const isRolledBack = batch.hasFailed && retry.cause === 'rollback';
-      return { kind, failure: batch.failure, outcome: suspicion + restored, isRolledBack, retryMs, isRetrying };
-    }
-    if (outage === undefined) return { kind: 'bisecting', failure: batch.failure, retryMs };
+  const kind = isFallback ? 'fallback' : 'failed';
+  const check = blocked && findFailedCheck(failedChecks, blocked);
+  if (check !== undefined)
+    return { kind, failure: check.failure, outcome: '', retryMs: findCheckRetryMs(check, policy), isRetrying };
+  const suspect = blocked ?? usable;
+  const batch = suspect && findBatch(suspect);
+  // Keys may change a large batch faster than it is bisected.
+  if (batch !== undefined && (!batch.isNew || batch.candidates.length > 1)) {
+    const [{ failure }, retryMs] = [batch, Math.max(findDueMs(batch, policy), pauseEndMs)];
+    if (!isWaiting(batch)) return { kind: 'bisecting', failure, retryMs };
+    const isRolledBack = batch.kind === 'rejected';
+    const suspicion = isRolledBack ? '' : ' (other changes shared this reload)';
+    const restored = isFallback ? '' : '; rolled back to the previous files';
+    return { kind, failure, outcome: suspicion + restored, isRolledBack, retryMs, isRetrying };
   }
-  const changed = outage === undefined ? usable && findRetry(usable) : undefined;
-  if (changed !== undefined && !changed.batch.hasFailed) {
-    const retryMs = Math.max(findRetryMs(changed.retry, policy), pauseEndMs);
-    return { kind: 'bisecting', failure: changed.batch.failure, retryMs };
-  }
-  const hasFailed = usable === undefined ? disk !== 'loaded' || retry !== undefined : hasTried(outage, [usable]);
+  const hasFailed = usable === undefined ? disk !== 'loaded' : hasTried(outage, [usable]);
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };
-  return { kind: 'failed', failure: outage.failure, outcome: '', retryMs: outage.retryMs, isRetrying };
+  const outcome = options.rollback && usable !== undefined ? '; the previous files do not work either' : '';
+  return { kind: 'failed', failure: outage.failure, outcome, retryMs: outage.retryMs, isRetrying };
 }

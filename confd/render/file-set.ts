@@ -5,9 +5,9 @@
 import { toErrorMessage } from '../../lib/log/log.ts';
 import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { Failure } from '../events.ts';
-import type { Disk, SetResult } from '../reload/machine.ts';
+import type { Candidate } from '../reload/candidate.ts';
+import type { Disk, FileSetOffer, SetResult } from '../reload/machine.ts';
 import { redactResult } from '../reload/redact-output.ts';
-import type { Candidate } from '../reload/retries.ts';
 import type { SetStatus } from '../reload/set-status.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { CheckError } from '../targets/file-check.ts';
@@ -33,6 +33,8 @@ interface Change {
 
 interface FileCandidate extends Candidate {
   readonly changes: readonly Change[];
+  /** Identifies the change to a later run: the template's text for an edit, and otherwise the content. */
+  readonly digest: string;
 }
 
 /** `unit` is set if a single file is at fault. */
@@ -63,8 +65,8 @@ export class FileSet {
   readonly id = String(++lastId);
   /** Undefined once the service has loaded the last offer. */
   status: SetStatus | undefined;
-  /** With `takesTurns`, whether a rollback would restore files instead of removing them, as it would on a new host. */
-  hasPreviousFiles = false;
+  /** False on a new host, where a rollback would restart the service without its files. */
+  hasWorkingState = true;
   readonly #resource: Resource;
   readonly #listUnits: () => readonly RenderUnit[];
   readonly #settings: FileSetSettings;
@@ -99,25 +101,38 @@ export class FileSet {
     return this.units.some(({ isPending }) => isPending) ? 'pending' : 'loaded';
   }
 
-  listCandidates(): Candidate[] {
+  listCandidates(hashTemplates: () => string): Candidate[] {
     const [latest, fallback] = listAlternatives(this.units);
     if (latest === undefined) return [];
     if (fallback === undefined) return [this.createCandidate(latest)];
     const templates = new Set(latest.flatMap(({ template }) => (template ? identifyTemplate(template) : [])));
-    return [this.createCandidate(latest, [this.#resource.id, ...templates].join()), this.createCandidate(fallback)];
+    const edit = { edit: [this.#resource.id, ...templates].join(), digest: hashTemplates() };
+    return [{ ...this.createCandidate(latest), ...edit }, this.createCandidate(fallback)];
   }
 
-  createCandidate(files: Files, edit?: string): FileCandidate {
+  createCandidate(files: Files): FileCandidate {
     const changes = this.units.map((unit, index) => ({ unit, output: files[index]! }));
     const id = files.length === 1 ? files[0]!.version : identifyFiles(files);
-    return { set: this.id, resource: this.#resource.id, id, edit, trigger: files[0]?.trigger, changes };
+    const trigger = files[0]?.trigger;
+    return { set: this.id, resource: this.#resource.id, id, digest: id, edit: undefined, trigger, changes };
+  }
+
+  /** Returns the candidates that an earlier run has rolled back. */
+  findRejections(candidates: readonly Candidate[]): FileSetOffer['rejections'] {
+    const select = (content: 'same' | 'changed'): Candidate[] =>
+      candidates.filter((each) => this.units.some(({ file }) => file.findRejection(each as FileCandidate) === content));
+    return { same: select('same'), changed: select('changed') };
+  }
+
+  async markRejected(candidate: Candidate): Promise<void> {
+    await this.#settings.applySlots.run(async () => this.pendingUnits[0]?.file.setRejected(candidate as FileCandidate));
   }
 
   /**
    * Reads the markers of an earlier run, and restores the previous files if it was killed while replacing them or, with
    * `takesTurns`, during its turn.
    */
-  async recover(takesTurns: boolean): Promise<void> {
+  async recover(takesTurns: boolean, isServiceStarted: boolean): Promise<void> {
     const { units } = this;
     const found = await this.#settings.applySlots.run(() => Promise.all(units.map(({ file }) => file.readMarkers())));
     for (const [index, unit] of units.entries()) unit.isPending = found[index]!.isPending;
@@ -126,9 +141,10 @@ export class FileSet {
     if (!this.#isUnchecked && found.some(({ isPending, hasPrevious }) => isPending && !hasPrevious))
       await this.#removePrevious();
     if (this.#isUnchecked || (takesTurns && this.disk === 'pending')) await this.restore();
-    if (!takesTurns) return;
+    const isOptional = this.#resource.templates.some(({ forEach }) => forEach !== undefined);
+    if (!takesTurns && (isServiceStarted || isOptional)) return;
     const arePresent = await Promise.all(units.map(({ file }) => exists(file.dest).catch(() => false)));
-    this.hasPreviousFiles = arePresent.every(Boolean);
+    this.hasWorkingState = arePresent.every(Boolean);
   }
 
   async stage(candidate: Candidate): Promise<SetResult> {
@@ -188,14 +204,13 @@ export class FileSet {
     return this.#describe(this.#isRestored || wasUnchecked || this.#isUnchecked);
   }
 
-  /** Called when the service has loaded the files on disk. `rejected` has failed on its own and was rolled back. */
-  async commit(isConfirmed: boolean, rejected?: Candidate): Promise<void> {
+  /** Called when the service has loaded the files on disk. */
+  async commit(isConfirmed: boolean): Promise<void> {
     const { pendingUnits } = this;
-    this.hasPreviousFiles = true;
+    this.hasWorkingState = true;
     await this.#settings.applySlots.run(async () => {
       if (pendingUnits.length > 1) await this.#removePrevious();
       for (const unit of pendingUnits) await unit.commit(isConfirmed);
-      if (rejected !== undefined) await pendingUnits[0]?.file.setRejected(rejected.id);
     });
   }
 

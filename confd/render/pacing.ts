@@ -144,14 +144,6 @@ export class Pacing {
     return this.#unjudgedFailures > 0;
   }
 
-  /** Whether the target has no alternative left: the service is returning to its previous files, or they did not work either. */
-  get isTargetFinal(): boolean {
-    if (!this.#isStarted) return false;
-    const { phase, target } = this.#rollout.state;
-    if (phase.kind === 'curing') return this.#isFinalCure || phase.previous.id === target.id;
-    return this.isRecovering;
-  }
-
   /** Whether this host's turn has failed, and the service is returning to its previous files. */
   get isRecovering(): boolean {
     return this.#isStarted && this.#rollout.state.phase.kind === 'recovering';

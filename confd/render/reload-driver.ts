@@ -1,19 +1,22 @@
 /** Runs reload/machine.ts for one group: performs its steps on the files and the service, and reports their outcomes. */
 import { sleep } from '../../lib/async/wait.ts';
 import { groupBy } from '../../model/grouping.ts';
+import type { Candidate } from '../reload/candidate.ts';
 import {
   findNextTickMs,
   type GroupEvent,
   type GroupState,
   hasPendingWork,
   INITIAL_STATE,
+  isRejection,
+  listRestored,
   type Policy,
   type ReloadStep,
+  type Rollback,
   type SetResult,
   transition,
 } from '../reload/machine.ts';
 import { HarmfulReloadError } from '../reload/reload.ts';
-import type { Candidate } from '../reload/retries.ts';
 import type { ReloadedService, ReloadOutcome } from '../reload/service.ts';
 import { listStatuses } from '../reload/set-status.ts';
 import type { FileSet } from './file-set.ts';
@@ -208,7 +211,7 @@ export class ReloadDriver {
         this.#service?.noteWrite();
         return { kind: 'written', results: await this.#write(entries) };
       case 'reload':
-        return this.#reload(entries, rollback !== undefined);
+        return this.#reload(entries, rollback);
       case 'restore': {
         this.#service?.noteWrite();
         const restored = entries.filter(({ files }) => rollback?.restored.has(files.id) ?? true);
@@ -217,9 +220,7 @@ export class ReloadDriver {
       }
       case 'commit': {
         const { confirms } = this.#lastReload!;
-        const rejected = rollback?.restored.size === 1 ? rollback.tried : [];
-        const findRejected = ({ id }: FileSet) => rejected.find(({ set }) => set === id && rollback!.restored.has(id));
-        await Promise.all(entries.map(({ files, owner }) => files.commit(confirms(owner.reload), findRejected(files))));
+        await Promise.all(entries.map(({ files, owner }) => files.commit(confirms(owner.reload))));
         return { kind: 'committed' };
       }
     }
@@ -242,7 +243,7 @@ export class ReloadDriver {
     return results.map((result, index) => ({ ...result, disk: entries[index]!.files.disk }));
   }
 
-  async #reload(entries: readonly Entry[], isRollback: boolean): Promise<GroupEvent> {
+  async #reload(entries: readonly Entry[], rollback: Rollback | undefined): Promise<GroupEvent> {
     const owners = [...new Set(entries.map(({ owner }) => owner))];
     const steps = owners.map(({ reload }) => reload);
     const outcome = await this.#service!.reload({
@@ -251,16 +252,18 @@ export class ReloadDriver {
       dests: entries.flatMap(({ files }) => files.pendingUnits.map(({ resource }) => resource.dest)),
       failsOnExit: owners.some(({ pacing }) => pacing !== undefined),
     });
-    const { error, confirms } = outcome;
+    const { error, confirms, isDelivered } = outcome;
     const isHarmful = error instanceof HarmfulReloadError;
     this.#lastReload = outcome;
     this.#reloadedMs = performance.now();
     if (isHarmful) void this.#awaitReplacement(error);
     if (error === undefined) {
-      for (const owner of owners) owner.noteReload(isRollback);
+      for (const owner of owners) owner.noteReload(rollback !== undefined);
       for (const member of this.#group.members) if (member.crash !== undefined) member.recordRecovery();
     }
-    const failure = error && ({ stage: 'reload', message: error.message, isHarmful } as const);
+    const failure = error && ({ stage: 'reload', message: error.message, isHarmful, isDelivered } as const);
+    if (rollback !== undefined && isRejection(rollback, failure))
+      await Promise.all(listRestored(rollback).map((each) => this.#entries.get(each.set)?.files.markRejected(each)));
     return { kind: 'reloaded', failure, isConfirmed: steps.length > 0 && steps.every(confirms) };
   }
 

@@ -89,6 +89,7 @@ export class ReloadGroup {
       rollbackJitterMs: 1_000 * Math.floor((jitter * timing.retryMaxMs) / 1_000),
       pauseFactor: isOneTime ? 0 : PAUSE_FACTOR.min + jitter * PAUSE_FACTOR.spread,
       samplePosition: jitter,
+      retriesAtStart: isOneTime,
       slowCheckWaitMs: isOneTime ? Number.POSITIVE_INFINITY : timing.slowCheckWaitMs,
       unconfirmedReloadWaitMs: timing.unconfirmedReloadWaitMs,
       canReload: this.#service !== undefined,

@@ -5,16 +5,17 @@
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { Failure } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
+import type { Candidate } from '../reload/candidate.ts';
 import { LiveUpdater } from '../reload/live-updater.ts';
 import type { FileSetOffer } from '../reload/machine.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
-import type { Candidate } from '../reload/retries.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
 import { listReadableScopes, type Resource } from '../resources/template-resource.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CountedProxy } from '../traffic/traffic-monitor.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import { FileSet, type FileSetSettings } from './file-set.ts';
+import { hashContent } from './output.ts';
 import { Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit } from './render-unit.ts';
@@ -38,6 +39,7 @@ export class ResourceSet {
   readonly pacing: Pacing | undefined;
   readonly #settings: ResourceSetSettings;
   readonly #cache: TemplateCache;
+  readonly #host: PacingHost;
   readonly #targets: readonly TemplateTargets[];
   /** Keyed by the set's only target, or by the resource if its files change together. */
   readonly #fileSets = new WeakMap<RenderUnit | Resource, FileSet>();
@@ -60,6 +62,7 @@ export class ResourceSet {
   ) {
     this.resource = resource;
     this.#cache = templates;
+    this.#host = host;
     this.#settings = settings;
     const { reload, together, rollout } = resource;
     const runsCommands = !settings.syncOnly && !settings.noop && settings.onOutput === undefined;
@@ -215,6 +218,10 @@ export class ResourceSet {
     return steps.some((step) => step !== undefined) || this.usedServices.length > 0;
   }
 
+  get #templateTexts(): string[] {
+    return this.resource.templates.flatMap(({ src }) => this.#cache.listSources(src));
+  }
+
   get #units(): RenderUnit[] {
     const all: RenderUnit[] = [];
     for (const { units } of this.#targets) for (const unit of units) all.push(unit);
@@ -285,7 +292,7 @@ export class ResourceSet {
   async recover(): Promise<SetOffer[]> {
     if (!this.#needsRecovery) return [];
     this.#needsRecovery = false;
-    await Promise.all(this.#sets.map((files) => files.recover(this.pacing !== undefined)));
+    await Promise.all(this.#sets.map((files) => files.recover(this.pacing !== undefined, this.#host.isServiceStarted())));
     const unfinished = this.#sets.filter(({ disk }) => disk !== 'loaded');
     return unfinished.map((files) => ({ ...this.#createOffer(files, undefined), disk: files.disk }));
   }
@@ -302,10 +309,7 @@ export class ResourceSet {
     for (const targets of this.#targets) targets.guard(tree);
     const conflict = findRolloutConflict(this.resource, this.#cache, this.usedServices);
     if (conflict !== undefined) for (const unit of this.#units) unit.failRender('guard', new Error(conflict));
-    this.pacing?.offer(
-      revision,
-      this.resource.templates.flatMap(({ src }) => this.#cache.listSources(src)),
-    );
+    this.pacing?.offer(revision, this.#templateTexts);
   }
 
   /** Must follow each render, before its files are offered. */
@@ -317,12 +321,14 @@ export class ResourceSet {
   /** Returns the candidates of every set that has been rendered since the last call. */
   takeOffers(): SetOffer[] {
     const isBlocked = this.#targets.some(({ failed }) => failed);
+    let digest: string | undefined;
+    const hashTemplates = (): string => (digest ??= hashContent(Buffer.from(JSON.stringify(this.#templateTexts))));
     const offers = this.#sets.flatMap((files) => {
       const { units } = files;
       const isNew = units.some(({ hasNewOutput }) => hasNewOutput);
       for (const unit of units) unit.hasNewOutput = isBlocked;
       if (isBlocked) return this.#createOffer(files, []);
-      if (this.pacing === undefined) return isNew ? this.#createOffer(files, files.listCandidates()) : [];
+      if (this.pacing === undefined) return isNew ? this.#createOffer(files, files.listCandidates(hashTemplates)) : [];
       const admitted = this.pacing.admit();
       if (admitted !== undefined) return this.#createOffer(files, [files.createCandidate(admitted)]);
       return !this.#hasOffered || files.status === undefined ? this.#createOffer(files, []) : [];
@@ -342,19 +348,14 @@ export class ResourceSet {
   #createOffer(files: FileSet, candidates: readonly Candidate[] | undefined): SetOffer {
     const { reload, checkCommand } = this.resource;
     const options = {
-      // During a turn, a rollback also shows whether another resource's files have caused the failure.
-      rollback:
-        !this.pacing?.isTargetFinal &&
-        (reload.rollback || (this.pacing?.isVerifying === true && files.hasPreviousFiles)),
-      // After a failed turn, the files that the service last loaded can be the ones that failed.
-      triesPrevious: this.pacing?.isRecovering === false && files.hasPreviousFiles,
+      // A turn always needs a rollback, but after a failed one, the files that the service last loaded can be the bad ones.
+      rollback: files.hasWorkingState && (this.pacing === undefined ? reload.rollback : !this.pacing.isRecovering),
       checksInPlace: checkCommand !== undefined,
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };
-    const id = !this.#hasOffered && files.disk === 'loaded' ? candidates?.[0]?.id : undefined;
-    const rejection =
-      id === undefined ? undefined : files.units.map(({ file }) => file.findRejection(id)).find(Boolean);
-    return { set: files.id, options, candidates, rejection, files, owner: this };
+    // A rollout decides by itself what to try again.
+    const rejections = this.#hasOffered || this.pacing ? undefined : files.findRejections(candidates ?? []);
+    return { set: files.id, options, candidates, rejections, files, owner: this };
   }
 
   /** Applies the written files without a reload, if the running service allows it. */

@@ -213,7 +213,7 @@ function parseReloadSteps(fields: SharedFields): ReloadSteps {
     minIntervalMs: fields.min_reload_interval ?? 0,
     probeCommand: fields.probe_cmd,
     probeTimeoutMs: fields.probe_cmd_timeout ?? 10_000,
-    rollback: fields.rollback ?? false,
+    rollback: fields.rollback ?? action !== undefined,
   };
 }
 

@@ -1,18 +1,37 @@
 /**
- * `.<dest>.roster-rejected` identifies the content that failed a reload on its own, so that the next run keeps it apart
- * from new changes. Losing the file costs only reloads, so errors are ignored.
+ * `.<dest>.roster-rejected` identifies the last content and the last template edit that a running service has rejected,
+ * so that the next run keeps them apart from new changes, and away from a service that is about to start. A rollback
+ * must not fail for lack of this file, so errors are ignored.
  */
 import { constants } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { exists } from './target.ts';
 
-/** A short digest reveals little about secrets, and a collision only changes the order of reloads. */
+/** A short digest reveals little about secrets, and a collision only delays a reload. */
 const DIGEST_LENGTH = 4;
 
 const getRecordPath = (dest: string): string => join(dirname(dest), `.${basename(dest)}.roster-rejected`);
 
-export const formatRejection = (digest: string): string => `${digest.slice(0, DIGEST_LENGTH)}\n`;
+export interface RejectedChange {
+  readonly digest: string;
+  readonly edit: string | undefined;
+}
+
+const EDIT = 'edit ';
+
+const formatLine = ({ digest, edit }: RejectedChange): string => (edit ? EDIT : '') + digest.slice(0, DIGEST_LENGTH);
+const listLines = (record: string | undefined): string[] => record?.split('\n').filter(Boolean) ?? [];
+const isSameKind = (line: string, { edit }: RejectedChange): boolean => line.startsWith(EDIT) === (edit !== undefined);
+
+export function findRejection(record: string | undefined, change: RejectedChange): 'same' | 'changed' | undefined {
+  const line = listLines(record).find((each) => isSameKind(each, change));
+  if (line === undefined) return undefined;
+  return line === formatLine(change) ? 'same' : 'changed';
+}
+
+export const addRejection = (record: string | undefined, change: RejectedChange): string =>
+  `${[...listLines(record).filter((line) => !isSameKind(line, change)), formatLine(change)].join('\n')}\n`;
 
 export async function readRejection(dest: string): Promise<string | undefined> {
   const flag = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;

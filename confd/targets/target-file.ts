@@ -20,7 +20,7 @@ import {
   restorePreviousVersion,
   savePreviousVersion,
 } from './previous.ts';
-import { formatRejection, readRejection, writeRejection } from './rejected.ts';
+import { addRejection, findRejection, type RejectedChange, readRejection, writeRejection } from './rejected.ts';
 import type { StagedFileCleaner } from './stale-stages.ts';
 import {
   createMarker,
@@ -252,14 +252,13 @@ export class TargetFile {
     if (content !== undefined) await this.#verifyAttributes(place);
   }
 
-  /** Whether the content with this digest or another one has failed alone, possibly in an earlier run. */
-  findRejection(digest: string): 'same' | 'changed' | undefined {
-    if (this.#rejection === undefined) return undefined;
-    return this.#rejection === formatRejection(digest) ? 'same' : 'changed';
+  /** Whether this change or another one of its kind has been rolled back, possibly in an earlier run. */
+  findRejection(change: RejectedChange): 'same' | 'changed' | undefined {
+    return findRejection(this.#rejection, change);
   }
 
-  async setRejected(digest: string | undefined): Promise<void> {
-    const record = digest && formatRejection(digest);
+  async setRejected(change: RejectedChange | undefined): Promise<void> {
+    const record = change && addRejection(this.#rejection, change);
     if (record !== this.#rejection) await writeRejection(this.#dest, record);
     this.#rejection = record;
   }

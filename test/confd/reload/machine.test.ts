@@ -1,6 +1,7 @@
 /** Covers what the simulator's small layouts cannot: thousands of sets, files that depend on each other, and HAProxy. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { SLOW_BACKOFF } from '../../../confd/reload/backoff.ts';
 import {
   findNextTickMs,
   type GroupEvent,
@@ -8,14 +9,15 @@ import {
   type Policy,
   transition,
 } from '../../../confd/reload/machine.ts';
-import { SINGLE_FAILURES_MAX, SLOW_BACKOFF } from '../../../confd/reload/retries.ts';
 import { listStatuses } from '../../../confd/reload/set-status.ts';
+import { SAMPLES_MAX } from '../../../confd/reload/suspects.ts';
 
 const POLICY: Policy = {
   fastBackoff: { minMs: 1_000, maxMs: 30_000 },
   rollbackJitterMs: 0,
   pauseFactor: 3,
   samplePosition: 0.5,
+  retriesAtStart: false,
   slowCheckWaitMs: 1_000,
   unconfirmedReloadWaitMs: 0,
   canReload: true,
@@ -26,7 +28,6 @@ const hasNoBadFile = (files: ReadonlyMap<string, string>) => ![...files.values()
 interface GroupOptions {
   rollback: boolean;
   isHarmful: boolean;
-  triesPrevious?: boolean;
 }
 
 /** Runs the machine with steps that take no time, except for `reloadMs`. A set is named `resource/file`. */
@@ -34,6 +35,7 @@ class Group {
   state = INITIAL_STATE;
   nowMs = 0;
   reloadMs = 0;
+  isRunning = true;
   loaded = new Map<string, string>();
   readonly failuresMs: number[] = [];
   readonly #disk = new Map<string, string>();
@@ -47,8 +49,7 @@ class Group {
 
   /** With `edit`, each set also gets the fallback. The trigger follows a colon in the content. */
   offer(contents: Record<string, string>, edit?: string, fallback = 'old'): void {
-    const { rollback, triesPrevious = false } = this.#options;
-    const options = { rollback, triesPrevious, checksInPlace: false, minReloadIntervalMs: 0 };
+    const options = { rollback: this.#options.rollback, checksInPlace: false, minReloadIntervalMs: 0 };
     const offers = Object.entries(contents).map(([set, id]) => {
       const latest = { set, resource: set.split('/')[0]!, id, edit, trigger: id.split(':')[1] };
       return { set, options, candidates: edit ? [latest, { ...latest, id: fallback, edit: undefined }] : [latest] };
@@ -93,11 +94,12 @@ class Group {
       case 'commit':
         return { kind: 'committed' };
       case 'reload': {
-        const isOk = this.#accepts(this.#disk);
+        const isDelivered = this.isRunning;
+        const isOk = isDelivered && this.#accepts(this.#disk);
         if (isOk) this.loaded = new Map(this.#disk);
         else this.failuresMs.push(this.nowMs);
         this.nowMs += this.reloadMs;
-        const failure = { stage: 'reload', message: 'rejected', isHarmful: this.#options.isHarmful } as const;
+        const failure = { stage: 'reload', message: 'rejected', isHarmful: this.#options.isHarmful, isDelivered } as const;
         return { kind: 'reloaded', failure: isOk ? undefined : failure, isConfirmed: true };
       }
       default: {
@@ -114,8 +116,8 @@ const createFiles = (count: number, content: (index: number) => string) =>
   Object.fromEntries(Array.from({ length: count }, (_, index) => [`sites/${index}`, content(index)]));
 
 describe('bisection', () => {
-  it('loads every valid file at once if at most four are bad, with few failed reloads', async () => {
-    const badIndexes = fc.uniqueArray(fc.oneof(fc.nat(5), fc.nat(199)), { maxLength: SINGLE_FAILURES_MAX - 1 });
+  it('loads every valid file at once if at most two are bad, with few failed reloads', async () => {
+    const badIndexes = fc.uniqueArray(fc.oneof(fc.nat(5), fc.nat(199)), { maxLength: 2 });
     await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 200 }),
@@ -130,7 +132,7 @@ describe('bisection', () => {
           group.offer(Object.fromEntries(files));
           expect(group.loaded).toEqual(new Map(files.filter(([, id]) => id === 'good')));
           const depth = Math.ceil(Math.log2(resources)) + Math.ceil(Math.log2(count));
-          expect(group.failuresMs.length).toBeLessThanOrEqual(1 + bad.length * (depth + 1));
+          expect(group.failuresMs.length).toBeLessThanOrEqual(1 + bad.length * 3 * (depth + 1));
           expect(listStatuses(group.state, POLICY).size).toBe(count - group.loaded.size);
         },
       ),
@@ -148,10 +150,10 @@ describe('bisection', () => {
     const group = new Group();
     group.offer({ ...createFiles(1_000, () => 'bad'), 'upstreams/web': 'good' });
     expect(group.loaded).toEqual(new Map([['upstreams/web', 'good']]));
-    expect(group.failuresMs.length).toBeLessThanOrEqual(SINGLE_FAILURES_MAX + 4);
+    expect(group.failuresMs.length).toBeLessThanOrEqual(2 + 2 * (1 + SAMPLES_MAX));
     const immediate = group.failuresMs.length;
     group.wait(DAY_MS);
-    expect(group.failuresMs.length - immediate).toBeLessThanOrEqual(6 + 24);
+    expect(group.failuresMs.length - immediate).toBeLessThanOrEqual((6 + 24) * (1 + SAMPLES_MAX));
     expect(new Set(Array.from(listStatuses(group.state, POLICY).values(), ({ kind }) => kind))).toEqual(
       new Set(['failed']),
     );
@@ -185,7 +187,7 @@ describe('bisection', () => {
         const failures = group.failuresMs.length;
         change(version, bad + 3);
         expect([...group.loaded.values()]).toEqual(Array(3).fill(`good ${version}`));
-        expect(group.failuresMs.length - failures).toBeLessThanOrEqual(2);
+        expect(group.failuresMs.length - failures).toBeLessThanOrEqual(1 + SAMPLES_MAX);
       }
       group.offer({ 'sites/0': 'corrected' });
       expect(group.loaded.get('sites/0')).toBe('corrected');
@@ -295,18 +297,19 @@ describe('bisection', () => {
   it('keeps reporting the failure while changed suspects are tried', () => {
     const group = new Group();
     group.reloadMs = 2_000;
-    group.offer({ 'a/x': 'bad 1', 'b/x': 'good 1' });
+    group.offer(createFiles(8, () => 'bad 1'));
     group.state = { ...group.state, isClosed: true };
-    group.offer({ 'a/x': 'bad 2', 'b/x': 'good 2' });
+    group.offer(createFiles(8, () => 'bad 2'));
     const status = { kind: 'bisecting', failure: { message: 'rejected' } };
-    expect([...listStatuses(group.state, POLICY).values()]).toMatchObject([status, status]);
+    expect([...listStatuses(group.state, POLICY).values()]).toMatchObject(Array(8).fill(status));
   });
 
   it('keeps files that failed in an earlier run apart, whether or not they have changed', () => {
     const group = new Group();
-    const options = { rollback: true, triesPrevious: false, checksInPlace: false, minReloadIntervalMs: 0 };
+    const options = { rollback: true, checksInPlace: false, minReloadIntervalMs: 0 };
     const offer = (set: string, id: string, rejection?: 'same' | 'changed') => {
-      return { set, options, rejection, candidates: [{ set, resource: 'sites', id, edit: undefined }] };
+      const candidates = [{ set, resource: 'sites', id, edit: undefined }];
+      return { set, options, candidates, rejections: rejection && { same: [], changed: [], [rejection]: candidates } };
     };
     const listBad = (kind: 'same' | 'changed') => Array.from({ length: 30 }, (_, i) => offer(kind + i, 'bad', kind));
     group.run({ kind: 'offer', offers: [...listBad('same'), ...listBad('changed'), offer('valid', 'good')] });
@@ -322,6 +325,26 @@ describe('bisection', () => {
     group.wait(SLOW_BACKOFF.minMs);
     expect(group.loaded.size).toBe(2);
   });
+});
+
+it('loads a certificate and its key that were published one after the other', () => {
+  const group = new Group((files) => files.get('cert/x') === files.get('key/x'));
+  group.offer({ 'cert/x': '1', 'key/x': '1' });
+  group.offer({ 'cert/x': '2' });
+  group.wait(5_000);
+  group.offer({ 'key/x': '2' });
+  group.wait(SLOW_BACKOFF.minMs);
+  expect([...group.loaded.values()]).toEqual(['2', '2']);
+});
+
+it('retries a file that was rejected by accident, although a bad neighbor keeps changing', () => {
+  let isBusy = true;
+  const group = new Group((files) => hasNoBadFile(files) && !(isBusy && files.has('a/x')));
+  group.reloadMs = 500;
+  group.offer({ 'a/x': 'good' });
+  isBusy = false;
+  for (let version = 0; group.nowMs < SLOW_BACKOFF.minMs + 10_000; version++) group.offer({ 'b/x': `bad ${version}` });
+  expect(group.loaded.get('a/x')).toBe('good');
 });
 
 it("delays the retry after a rollback by the host's jitter", () => {
@@ -356,7 +379,7 @@ describe('an outage', () => {
     group.offer({ 'a/x': 'bad edit' }, 'edit', 'bad value');
     group.wait(60_000);
     expect(group.failuresMs.filter((atMs) => atMs > 0)).toEqual(
-      [1, 1, 3, 3, 7, 7, 15, 15, 31, 31].map((s) => s * 1_000),
+      [1, 3, 7, 15, 15, 31].map((s) => s * 1_000),
     );
     group.offer({ 'a/x': 'bad edit 2' }, 'edit', 'good');
     expect(group.loaded.get('a/x')).toBe('good');
@@ -375,23 +398,14 @@ describe('an outage', () => {
   });
 });
 
-describe('a set that takes turns, without `rollback`', () => {
+describe('a service that is down', () => {
   function createGroup(accepts = hasNoBadFile): Group {
-    const group = new Group(accepts, { rollback: false, isHarmful: false, triesPrevious: true });
+    const group = new Group(accepts);
     group.offer({ 'a/x': 'old' });
     return group;
   }
 
-  it('is rolled back if the previous files work', () => {
-    const group = createGroup();
-    group.offer({ 'a/x': 'bad' });
-    expect(group.readFile('a/x')).toBe('old');
-    group.wait(DAY_MS);
-    expect(group.readFile('a/x')).toBe('old');
-    expect(group.failuresMs.length).toBeLessThanOrEqual(6 + 24);
-  });
-
-  it('tries the previous files once, and then retries only the new ones until the service recovers', () => {
+  it('gets the new files, and the previous ones are tried only now and then', () => {
     let isDown = false;
     const attempts: (string | undefined)[] = [];
     const group = createGroup((files) => {
@@ -400,10 +414,31 @@ describe('a set that takes turns, without `rollback`', () => {
     });
     isDown = true;
     group.offer({ 'a/x': 'new' });
-    group.wait(10_000);
-    expect(attempts).toEqual(['new', 'old', 'new', 'new', 'new']);
+    expect(group.readFile('a/x')).toBe('new');
+    group.wait(20_000);
+    expect(attempts).toEqual(['new', 'old', 'new', 'new', 'new', 'new', 'old']);
+    expect(group.readFile('a/x')).toBe('new');
     isDown = false;
     group.wait(POLICY.fastBackoff.maxMs);
     expect(group.loaded.get('a/x')).toBe('new');
+  });
+
+  it.each([
+    ['rejected', 'bad'],
+    ['died of', 'fatal'],
+  ])('does not get the file that it %s, but gets its correction', (_name, content) => {
+    const group: Group = createGroup((files) => {
+      if (files.get('a/x') !== 'fatal') return hasNoBadFile(files);
+      group.isRunning = false;
+      return false;
+    });
+    group.offer({ 'a/x': content });
+    group.isRunning = false;
+    for (let minute = 0; minute < 180; minute++) {
+      expect(group.readFile('a/x')).toBe('old');
+      group.wait(60_000);
+    }
+    group.offer({ 'a/x': 'corrected' });
+    expect(group.readFile('a/x')).toBe('corrected');
   });
 });

@@ -1,6 +1,6 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { describe, expect, it } from 'vitest';
-import { SLOW_BACKOFF } from '../../../confd/reload/retries.ts';
+import { SLOW_BACKOFF } from '../../../confd/reload/backoff.ts';
 import type { Renderer } from '../../../confd/render/renderer.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { observeReload } from '../../../../confd/reload/confirmation.ts';
 import { waitForWorker } from '../../../../confd/reload/haproxy/worker.ts';
-import { SLOW_BACKOFF } from '../../../../confd/reload/retries.ts';
+import { SLOW_BACKOFF } from '../../../../confd/reload/backoff.ts';
 import type { Renderer } from '../../../../confd/render/renderer.ts';
 import { requirePeers } from '../../../support/peers.ts';
 import { freePort } from '../../../support/ports.ts';

@@ -2,7 +2,7 @@
 import type { Bug } from '../task.ts';
 
 const MACHINE = 'confd/reload/machine';
-const RETRIES = 'confd/reload/retries';
+const SUSPECTS = 'confd/reload/suspects';
 const DRIVER = 'confd/render/reload-driver';
 const FILE_SET = 'confd/render/file-set';
 const TARGET_FILE = 'confd/targets/target-file';
@@ -16,25 +16,32 @@ const ROWS: readonly Row[] = [
   ['no-unchecked-marker', 'unchecked', 'killDuringChange,top-level', FILE_SET, 'await file.markUnchecked();', ';'],
   ['checks-while-reading', 'unchecked', 'twoKeyChanges,top-level', MACHINE, '!(isReading &&', '!(false &&'],
   ['restarts-during-check', 'unchecked', 'badTemplate,crash,slowCommands,top-level,exec_cmd', 'confd/reload/supervised-child', 'this.listener.mayRestart?.() === false', 'false'],
-  ['no-template-fallback', 'progress', 'goodKeys,badTemplate', MACHINE, 'candidates?.filter(isDue)', 'candidates?.slice(0, 1).filter(isDue)'],
+  ['no-template-fallback', 'progress', 'goodKeys,badTemplate', MACHINE, '(candidates ?? []).filter(', '(candidates ?? []).slice(0, 1).filter('],
   ['outdated-fallback', 'progress', 'twoTemplateEdits', DRIVER, 'owner.withdrawOutdated()', '[]'],
   ['outage-skips-fallback', 'progress', 'editDuringOutage', MACHINE, 'due.find((each) => !hasTried(outage, [each])) ??', ''],
   ['keeps-stale-previous', 'progress', 'editDuringOutage,shared,no_rollback', TARGET_FILE, 'if (isStalePrevious)', 'if (false)'],
   ['probes-during-reload', 'report', 'twoKeyChanges,shared,max_parallel,exec_cmd', 'confd/render/pacing', '!ok && this.#host.hasReloadedSince(probedMs)', 'false'],
   ['no-rollback', 'progress', 'goodKeys,badKeys,shared', MACHINE, 'isRestored(each)', 'false'],
-  ['no-bisection', 'progress', 'badKeys,shared', RETRIES, '[...remaining, ...halves]', '[...remaining, { candidates, failure, hasFailed: true }]'],
-  ['no-bisection-pause', 'pause', 'badKeys,shared', MACHINE, '&& nowMs >= state.pauseEndMs', ''],
-  ['forgets-rejection', 'isolation', 'changeDuringRestart,shared', FILE_SET, 'rejected !== undefined', 'false'],
-  ['churn-ends-bisection', 'progress', 'churn,shared', RETRIES, "retry.cause === 'check' ? id : ''", 'id'],
-  ['changes-starve-bisection', 'progress', 'churn,shared', MACHINE, '!(dueRetry && state.hasUnscheduledFailed)', 'true'],
+  ['no-bisection', 'progress', 'badKeys,shared', SUSPECTS, 'isSmall ? halve(batch) : [batch]', "[{ ...batch, kind: 'rejected' }]"],
+  ['no-bisection-pause', 'pause', 'badKeys,shared', MACHINE, 'nowMs < state.pauseEndMs ?', 'false ?'],
+  ['forgets-rejection', 'isolation', 'changeDuringRestart,shared', DRIVER, 'rollback !== undefined && isRejection(', 'false && isRejection('],
+  ['churn-ends-bisection', 'progress', 'churn,shared', MACHINE, '!(isNew && outage)', '!isNew'],
+  ['changes-starve-bisection', 'progress', 'churn,shared', SUSPECTS, 'queue.find((batch) => findDueMs', 'queue.findLast((batch) => findDueMs'],
   ['shared-check-failure', 'progress', 'goodKeys,badKeys,shared,top-level', DRIVER, 'rejected.length > 1', 'false'],
-  ['no-check-retry', 'progress', 'goodKeys,failingCommands', MACHINE, '|| hasWaited(entry.retry)', ''],
+  ['no-check-retry', 'progress', 'goodKeys,failingCommands', MACHINE, '|| findCheckRetryMs(check, policy) <= nowMs', ''],
   ['no-outage-retry', 'progress', 'goodKeys,failingCommands', MACHINE, 'retryMs: nowMs +', 'retryMs: Infinity +'],
   ['child-needs-valid-files', 'status', 'goodKeys,badKeys,kill,shared,exec_cmd', 'confd/render/resource-set', '&& this.isSettled &&', '&& this.isSettled && !this.failed &&'],
   ['neighbor-halts-rollout', 'progress', 'goodKeys,badKeys,shared,max_parallel', 'confd/render/pacing', '&& status.isSoleSuspect', ''],
   ['keeps-abandoned-turn', 'abandoned', 'badKeys,kill,killDuringChange,max_parallel', FILE_SET, "(takesTurns && this.disk === 'pending')", 'false'],
-  ['constant-backoff', 'retries', 'badKeys', RETRIES, 'minMs * 2 ** doublings', 'minMs'],
+  ['constant-backoff', 'retries', 'badKeys', 'confd/reload/backoff', 'minMs * 2 ** doublings', 'minMs'],
   ['no-outage-backoff', 'retries', 'badKeys', MACHINE, '&& nowMs < outage.retryMs', '&& false'],
+  ['no-default-rollback', 'rejected', 'badKeys', 'confd/resources/template-resource', 'fields.rollback ?? action !== undefined', 'fields.rollback ?? false'],
+  ['down-keeps-previous', 'newest', 'expiredValue', MACHINE, 'hasDied = false', 'hasDied = false, _ = (hasDied = true)'],
+  ['down-keeps-correction-back', 'newest', 'badKeys,expiredValue,shared', MACHINE, '!(isNew && outage)', 'true'],
+  ['down-gets-rejected-file', 'rejected', 'badKeys,serviceStop', MACHINE, '|| findBatch(each)?.isNew === false', ''],
+  ['reboot-gets-rejected-file', 'rejected', 'badKeys,reboot', 'confd/targets/rejected', "? 'same' : 'changed'", "? 'changed' : 'changed'"],
+  ['keeps-fatal-file', 'rejected', 'badKeys,fragile', MACHINE, 'rollback.failure.isDelivered &&', 'false &&'],
+  ['outage-never-rolls-back', 'progress', 'goodKeys,badKeys,failingCommands,shared', MACHINE, '% RETRIES_PER_ROLLBACK === 0', '=== 0'],
   ['no-reload-interval', 'interval', 'goodKeys,min_reload_interval', MACHINE, '&& hasIntervalPassed(state, pending, nowMs)', ''],
   ['reloads-on-reconcile', 'needless', 'goodKeys', TARGET_FILE, '(!current.inSync || current.reloadPending)', 'true'],
   ['restarts-child-twice', 'needless', 'goodKeys,crash,exec_cmd,min_reload_interval', 'confd/reload/supervised-child', 'this.hasRestarted = true;', ''],

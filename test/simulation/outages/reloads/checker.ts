@@ -3,6 +3,7 @@ import type { ResourceStatus } from '../../../../confd/render/renderer.ts';
 import { check } from '../../cluster/violation.ts';
 import { readText } from '../platform/files.ts';
 import { nowMs } from '../platform/scheduler.ts';
+import { DiskChecker } from './disk-checker.ts';
 import type { Host } from './host.ts';
 import { isChild, isLoadable, listItemFiles, type ResourceSpec } from './layout.ts';
 import type { Operator } from './operator.ts';
@@ -34,6 +35,7 @@ export class Checker {
   readonly #host: Host;
   readonly #hosts: readonly Host[];
   readonly #operator: Operator;
+  readonly #disk: DiskChecker;
   /** The files that the running renderer has a good template version for. */
   readonly #accepted = new Set<string>();
   readonly #truthfulMs = new Map<ResourceSpec, number>();
@@ -52,6 +54,7 @@ export class Checker {
     this.#host = host;
     this.#hosts = hosts;
     this.#operator = operator;
+    this.#disk = new DiskChecker(service, operator);
   }
 
   /** A child that has rejected its files is down until its rollback. */
@@ -62,8 +65,12 @@ export class Checker {
   /** Must be called more often than a renderer can restart or a fault can pass. */
   observe(): void {
     const [service, host] = [this.#service, this.#host];
-    const isFaulty = ({ startedMs, isDiskFull, services }: Host) =>
-      startedMs === undefined || isDiskFull || services.some(({ fault }) => fault !== undefined);
+    const isBroken = ({ isDiskFull, services }: Host) => isDiskFull || services.some(({ fault }) => fault !== undefined);
+    const isFaulty = (each: Host) =>
+      each.startedMs === undefined || isBroken(each) || each.services.some(({ isStopped }) => isStopped);
+    // Exception: a failed check or write ends a suspicion, and a failed command hides a verdict.
+    if (isBroken(host)) service.forgetRejections();
+    this.#disk.observe(host.startedMs === undefined || isBroken(host));
     if (host.startedMs === undefined) this.#accepted.clear();
     if (this.#countBadFiles() > BAD_CHANGES_MAX) this.#crowdedMs = nowMs();
     if (isFaulty(host)) this.#faultMs = nowMs();
@@ -99,6 +106,10 @@ export class Checker {
     check(count <= limit, 'retries', () => `${service.spec.name} was reloaded ${count} times; the limit is ${limit}`);
   }
 
+  checkRunning(): void {
+    check(!this.#service.isStopped, 'newest', () => `${this.#service.spec.name} cannot start, although all is corrected`);
+  }
+
   /** A bad value fails with both an edited template and its fallback, and then counts twice. */
   #countBadFiles(): number {
     return this.#service.resources.flatMap((resource) => {
@@ -106,7 +117,7 @@ export class Checker {
       return [...items].flatMap(([item, versions]) => {
         const isBadValue = !isGood(versions.at(-1)!.text);
         const loaded = this.#service.loaded?.get(listItemFiles(resource, item)[0]!);
-        const isEdited = loaded !== undefined && !loaded.startsWith(`${template.text} `);
+        const isEdited = !loaded?.startsWith(`${template.text} `);
         return [isBadValue, !isGood(template.text) || (isBadValue && isEdited)].filter(Boolean);
       });
     }).length;
@@ -131,6 +142,7 @@ export class Checker {
       );
     return (
       this.#isStranded ||
+      service.isStopped ||
       hasBadFile ||
       (isChild(service.spec) && service.loaded === undefined && service.resources.some(isIncomplete))
     );

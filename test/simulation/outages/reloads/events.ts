@@ -4,7 +4,7 @@ import { sleep } from '../../../../lib/async/wait.ts';
 import type { Journal } from '../journal.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import type { Host } from './host.ts';
-import { listBadQualities, pick, type Quality, type ResourceSpec, SINGLE_ITEM } from './layout.ts';
+import { isChild, listBadQualities, pick, type Quality, type ResourceSpec, SINGLE_ITEM } from './layout.ts';
 import type { KeyChange, Operator } from './operator.ts';
 import type { CommandFault } from './service.ts';
 
@@ -22,6 +22,7 @@ const ITEMS = [SINGLE_ITEM, 'b', 'c'];
 const FAULT_MS = { min: 1_000, max: 40_000 };
 /** Lasts longer than a valid change may take. */
 const CHURN = { changes: 70, intervalMs: 5_000 };
+const DOWNTIME_MS_MAX = 400_000;
 const OVERLAP_MS_MAX = 800;
 const churning = new WeakSet<Operator>();
 /** A change to one file takes about ten steps. */
@@ -71,6 +72,15 @@ function breakCommands(context: ReloadContext, fault: CommandFault): Promise<voi
   return during(context, `the commands of ${service.spec.name} on ${host.ip} are ${fault}`, (isOn) => {
     service.fault = isOn ? fault : undefined;
   });
+}
+
+/** Stops the resource's service on one host, unless the renderer supervises it. */
+function stopService({ hosts, prng }: ReloadContext, resource: ResourceSpec, obsoleteValues?: string[]): Host {
+  const host = pick(prng, hosts);
+  const service = host.findService(resource);
+  // Exception: whether a service has died of a reload or was stopped during it cannot be told apart.
+  if (!isChild(service.spec) && !service.isPending) service.stop(prng.int(DOWNTIME_MS_MAX), obsoleteValues);
+  return host;
 }
 
 export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
@@ -130,6 +140,29 @@ export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
     await sleep(prng.int(FAULT_MS.max));
     pick(prng, hosts).kill();
     await operator.changeKeys([{ resource: good, item: SINGLE_ITEM, quality: 'good' }]);
+  },
+  /** A key changes after the renderer has restarted with a template that it had refused. */
+  async restartAfterBadEdit({ resources, hosts, operator, prng }) {
+    const resource = pick(prng, resources);
+    operator.editTemplate(resource, prng.int(3) === 0 ? 'unparsable' : pickBadQuality(prng, resource));
+    await sleep(prng.int(FAULT_MS.max));
+    pick(prng, hosts).kill();
+    await operator.changeKeys([{ resource, item: SINGLE_ITEM, quality: 'good' }]);
+  },
+  serviceStop: (context) => void stopService(context, pick(context.prng, context.resources)),
+  /** The renderer starts before the service. */
+  reboot: (context) => stopService(context, pick(context.prng, context.resources)).kill(),
+  /** The service stops, and cannot start without a new value. */
+  async expiredValue(context) {
+    const { resources, operator, prng } = context;
+    const resource = pick(prng, resources);
+    const versions = resource.takesTurns ? [] : operator.desired.get(resource)!.items.get(SINGLE_ITEM)!;
+    stopService(
+      context,
+      resource,
+      versions.map(({ text }) => text!),
+    );
+    await operator.changeKeys([{ resource, item: SINGLE_ITEM, quality: 'good' }]);
   },
   crash({ hosts, prng }) {
     const host = pick(prng, hosts);

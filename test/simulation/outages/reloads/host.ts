@@ -67,6 +67,10 @@ export class Host {
     return this.#renderer?.status() ?? [];
   }
 
+  findService(resource: ResourceSpec): Service {
+    return this.services.find(({ spec }) => spec === resource.service)!;
+  }
+
   writeTemplate(resource: ResourceSpec, version: string): void {
     const path = `${this.#confDir}/templates/${resource.name}.tmpl`;
     writeText(path, formatTemplate(resource, version));
@@ -76,7 +80,7 @@ export class Host {
   /** Changes a field that has no effect on the files. */
   editResource(resource: ResourceSpec): void {
     const path = `${this.#confDir}/conf.d/${resource.name}.toml`;
-    const service = this.services.find(({ spec }) => spec === resource.service)!;
+    const service = this.findService(resource);
     this.#journal.note(this.ip, `the resource file of ${resource.name} is edited`);
     this.disturbedMs = nowMs();
     service.noteResourceEdit();

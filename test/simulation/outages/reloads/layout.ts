@@ -9,6 +9,8 @@ export interface ServiceSpec {
    */
   readonly method: 'command' | 'signal' | 'restart' | 'child-signal';
   readonly confirmation: 'none' | 'status' | 'probe';
+  /** Whether the service exits if it is signaled to load a bad file. */
+  readonly isFragile: boolean;
 }
 
 export interface ResourceSpec {
@@ -31,6 +33,7 @@ export const FEATURES = [
   'max_parallel',
   'top-level',
   'no_rollback',
+  'fragile',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
@@ -55,7 +58,7 @@ export function createLayout(prng: Prng, features: readonly Feature[]): Resource
   return ['web', 'db'].slice(0, 1 + prng.int(2)).flatMap((name) => {
     const method = pick(prng, methods);
     const confirmation = pick(prng, ['none', method === 'command' ? 'status' : 'probe', 'probe'] as const);
-    const service = { name, method, confirmation };
+    const service = { name, method, confirmation, isFragile: has('fragile') && method === 'signal' };
     return Array.from({ length: has('shared') ? 1 + prng.int(3) : 1 }, (_, index): ResourceSpec => {
       const checksInPlace = has('top-level') && prng.int(2) === 0;
       const shape = checksInPlace ? 'together' : pick(prng, shapes);
@@ -104,7 +107,7 @@ export function formatResourceFile(resource: ResourceSpec, directory: string): s
     ...(resource.minReloadSeconds > 0 && { min_reload_interval: resource.minReloadSeconds }),
     ...(resource.takesTurns && { max_parallel: 1, min_healthy: 5 }),
     ...(check === 'top-level' && { check_cmd: ['check-in-place', service.name] }),
-    rollback: resource.rollback,
+    ...(!resource.rollback && { rollback: false }),
   };
   const prefix = formatPrefix(resource).slice(0, -1);
   const templates = listItemFiles(resource, shape === 'for_each' ? '{{name}}' : SINGLE_ITEM).map((file) => ({

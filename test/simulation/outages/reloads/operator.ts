@@ -46,6 +46,7 @@ export class Operator {
       const [key, text] = [formatPrefix(resource) + item, quality && `${quality}-${++this.#versionCount}`];
       const { items } = this.desired.get(resource)!;
       items.set(item, [...(items.get(item) ?? []), { text, sinceMs: nowMs() }]);
+      this.#noteChange(resource);
       this.#journal.note('operator', text === undefined ? `delete ${key}` : `put ${key} ${text}`);
       return text === undefined ? del(key) : put(key, Buffer.from(text));
     });
@@ -57,5 +58,10 @@ export class Operator {
     this.desired.get(resource)!.template = { text, sinceMs: nowMs() };
     this.#journal.note('operator', `edit the template of ${resource.name}: ${text}`);
     for (const host of this.#hosts) host.writeTemplate(resource, text);
+    this.#noteChange(resource);
+  }
+
+  #noteChange(resource: ResourceSpec): void {
+    for (const host of this.#hosts) host.findService(resource).noteNewContent();
   }
 }

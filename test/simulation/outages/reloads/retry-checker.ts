@@ -5,6 +5,8 @@ import { isLoadable } from './layout.ts';
 
 /** The manual's shortest pause during bisection. */
 const PAUSE = { factor: 2, disruptionMsMax: 5_000 };
+/** From a change to the reload that was staged before it. */
+const RENDER_MS_MAX = 20_000;
 
 interface Request {
   readonly atMs: number;
@@ -17,6 +19,12 @@ export class RetryChecker {
   #requests: readonly Request[] = [];
   /** The file and content that last failed alone. */
   #culprit: readonly [string, string] | undefined;
+  #changedMs = Number.NEGATIVE_INFINITY;
+
+  /** New content ends the pause, even if it arrives just before the failed reload. */
+  noteNewContent(): void {
+    this.#changedMs = nowMs();
+  }
 
   /** `hasNewContent` means that the service has never been asked to load some of the changes. */
   noteRequest(changes: ReadonlyMap<string, string>, hasNewContent: boolean): void {
@@ -28,7 +36,8 @@ export class RetryChecker {
     );
     if (changes.has(file)) this.#culprit = undefined;
     const [failed, rollback] = this.#findRollback() ?? [];
-    if (failed !== undefined && [...changes].some(([name, text]) => failed.changes.get(name) === text)) {
+    const isPaused = failed !== undefined && failed.atMs - this.#changedMs > RENDER_MS_MAX;
+    if (isPaused && [...changes].some(([name, text]) => failed.changes.get(name) === text)) {
       const pauseMs = nowMs() - rollback!.atMs;
       check(
         pauseMs >= PAUSE.factor * Math.min(rollback!.atMs - failed.atMs, PAUSE.disruptionMsMax),

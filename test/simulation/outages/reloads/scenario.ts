@@ -62,6 +62,7 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   await settle(checkers, RETRY_PHASE_MS);
   await correctEverything(context);
   await settle(checkers, IDLE_MS);
+  for (const checker of checkers) checker.checkRunning();
 }
 
 /** Gives every valid change time to load, and then counts the reloads for `durationMs`. */

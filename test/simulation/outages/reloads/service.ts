@@ -9,6 +9,7 @@ import {
   listItemFiles,
   passesCheck,
   type ResourceSpec,
+  reportsFailures,
   type ServiceSpec,
   SINGLE_ITEM,
 } from './layout.ts';
@@ -23,6 +24,8 @@ export type CommandFault = 'slow' | 'failing' | 'hanging';
 const READ_DELAY_MS_MAX = 1_000;
 /** An edited resource repeats the reload that was running, which can take this long with its rollback. */
 const REPEAT_MS_MAX = 150_000;
+const START_INTERVAL_MS = 2_000;
+const CRASH_RESTART_MS_MAX = 60_000;
 const DURATION_MS_MAX = { normal: 300, slow: 8_000 };
 
 export const formatFiles = (files: Files | undefined): string =>
@@ -34,6 +37,11 @@ export class Service {
   readonly resources: readonly ResourceSpec[];
   /** Undefined while the service is down. */
   loaded: Files | undefined;
+  lastLoaded: Files = new Map();
+  /** The contents that shared a failed load of the running service. */
+  readonly suspected = new Set<string>();
+  /** The contents that the running service has rejected, as far as the renderer can know and may roll back. */
+  readonly rejected = new Set<string>();
   /** When a child that had loaded its files last exited. */
   exitedMs = 0;
   fault: CommandFault | undefined;
@@ -43,6 +51,8 @@ export class Service {
   readonly #note: (text: string) => void;
   readonly #checkedContents = new Set<string>();
   readonly #retries = new RetryChecker();
+  /** Values that no longer let the service start, like an expired password. */
+  readonly #obsoleteValues = new Set<string>();
   #child: SimulatedProgram | undefined;
   #pendingLoads = 0;
   #hasLoadFailed = false;
@@ -77,6 +87,38 @@ export class Service {
     return this.#pendingLoads > 0;
   }
 
+  /** Whether a service that the renderer does not supervise is down. */
+  get isStopped(): boolean {
+    return !isChild(this.spec) && this.loaded === undefined;
+  }
+
+  /** After `delayMs`, the service manager keeps trying to start the service. It cannot start with `obsoleteValues`. */
+  stop(delayMs: number, obsoleteValues: readonly string[] = []): void {
+    for (const value of obsoleteValues) this.#obsoleteValues.add(value);
+    if (this.isStopped) return;
+    this.#note('stops');
+    this.loaded = undefined;
+    this.#requested = undefined;
+    this.#retries.reset();
+    const start = (): void => {
+      const { disk } = this;
+      const isUsable = (text: string) => isLoadable(text) && !this.#obsoleteValues.has(text.split(' ')[1]!);
+      if (this.listUnchecked(disk).length === 0 && [...disk.values()].every(isUsable)) this.#load();
+      else scheduleKernelTask(START_INTERVAL_MS, start);
+    };
+    scheduleKernelTask(delayMs, start);
+  }
+
+  /** Called when the renderer may have missed the outcome of a reload. */
+  forgetRejections(): void {
+    this.rejected.clear();
+  }
+
+  /** Whether the renderer has a reload to finish. */
+  get isPending(): boolean {
+    return listFiles(this.directory).some((name) => name.endsWith('-pending'));
+  }
+
   findResource(file: string): ResourceSpec {
     return this.resources.find(({ name }) => file.startsWith(`${name}.`))!;
   }
@@ -109,6 +151,10 @@ export class Service {
     });
   }
 
+  noteNewContent(): void {
+    this.#retries.noteNewContent();
+  }
+
   /** Exception: a file is no longer kept apart once its check or write has failed. */
   noteFailedWrite(): void {
     this.#abandoned.clear();
@@ -120,6 +166,7 @@ export class Service {
     // Exception: while a resource is being replaced, its minimum interval does not delay another one's reload.
     this.#changedMs.clear();
     this.#retries.reset();
+    if (this.isPending) this.forgetRejections();
   }
 
   /** A child exits with the renderer, as it does under systemd or in a container. */
@@ -129,12 +176,13 @@ export class Service {
     // Exception: a resource that waits for its turn confirms its files late, possibly after another one's reload.
     if (this.spec.confirmation !== 'none')
       this.#unconfirmedCount = this.resources.filter(({ takesTurns }) => takesTurns).length;
-    this.#retries.noteRendererExit(!listFiles(this.directory).some((name) => name.endsWith('-pending')));
+    this.#retries.noteRendererExit(!this.isPending);
+    if (this.isPending) this.forgetRejections();
     this.#child = undefined;
     if (isChild(this.spec)) this.loaded = undefined;
     else
       for (const [file, text] of this.disk)
-        if (this.findResource(file).takesTurns && !isLoadable(text) && this.loaded!.has(file))
+        if (this.findResource(file).takesTurns && !isLoadable(text) && this.lastLoaded.has(file))
           this.#abandoned.set(file, text);
   }
 
@@ -170,7 +218,9 @@ export class Service {
       case 'probe':
         return this.loaded !== undefined && !this.isLoading && !this.#hasLoadFailed;
       case 'signal':
+        if (this.isStopped) return false;
         this.#loadLater(() => {
+          if (this.isStopped) return;
           const invalid = [...this.disk].find(
             ([file, text]) => this.findResource(file).check !== 'none' && !passesCheck(text),
           );
@@ -179,7 +229,7 @@ export class Service {
         });
         return true;
       default:
-        return this.#load();
+        return !this.isStopped && this.#load();
     }
   }
 
@@ -230,7 +280,7 @@ export class Service {
     this.requestsMs.push(nowMs());
     // A child also loads its files when it is restarted after a crash.
     if (isChild(this.spec)) return;
-    this.#checkRetry(disk);
+    if (!this.isStopped) this.#checkRetry(disk);
     this.#checkInterval(disk);
   }
 
@@ -262,8 +312,18 @@ export class Service {
     const { disk } = this;
     this.#hasLoadFailed = ![...disk.values()].every(isLoadable);
     this.#note(`${this.#hasLoadFailed ? 'rejects' : 'loads'} ${formatFiles(disk)}`);
-    if (this.#hasLoadFailed) this.#requested = undefined;
-    else this.loaded = disk;
+    if (this.#hasLoadFailed || formatFiles(disk) !== this.#requested) this.#requested = undefined;
+    if (this.#hasLoadFailed) this.#reject(disk);
+    else this.loaded = this.lastLoaded = disk;
     return !this.#hasLoadFailed;
+  }
+
+  #reject(disk: Files): void {
+    const changes = [...disk].filter(([file, text]) => this.lastLoaded.get(file) !== text);
+    for (const [, text] of changes) this.suspected.add(text);
+    // Exception: a file without `rollback` can fail the rollback too, and a rollout decides by itself.
+    const isRestored = this.resources.every(({ rollback, takesTurns }) => rollback && !takesTurns);
+    if (isRestored && reportsFailures(this.spec)) for (const [, text] of changes) this.rejected.add(text);
+    if (this.spec.isFragile) this.stop(this.#prng.int(CRASH_RESTART_MS_MAX));
   }
 }
