@@ -18,7 +18,6 @@ function describeFields(program: string): ResourceFields {
     reload_cmd: [program, 'reload', '--config', '{{dest}}'],
     reload_cmd_timeout: COMMAND_TIMEOUT,
     confirm_reload: 'status',
-    rollback: true,
   };
 }
 

@@ -78,8 +78,8 @@ const reload: FieldDescriptions<Omit<typeof SharedSchema.shape, 'check_cmd' | 'c
   probe_cmd_timeout: { type: 'duration', default: '10s', description: 'Time limit for `probe_cmd` to succeed.' },
   rollback: {
     type: 'boolean',
-    default: false,
-    description: 'Restores the previous files after a failed reload, and reloads again.',
+    fallback: '`true`, if there is a reload method',
+    description: 'Restores the previous files after a failed reload, and reloads again. With `false`, a rejected file stays on disk, as it does with confd.',
   },
   max_parallel: {
     type: 'integer or percentage',

@@ -199,7 +199,7 @@ describe('a template that breaks', () => {
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       await writeFile(fixture.outPath('down'), '');
       await write('main', `new\n${LIST_TEMPLATE}`);
-      await expect.poll(() => fixture.reloads.map(({ ok }) => ok)).toEqual([true, false, false, false]);
+      await expect.poll(() => fixture.reloads.map(({ ok }) => ok)).toEqual([true, false, false, false, false]);
       await expect.poll(lines).toEqual(['new', 'server 1;']);
       expect(renderer.status()[0]).toMatchObject({ state: 'failed', error: { stage: 'reload' } });
     });

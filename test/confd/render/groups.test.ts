@@ -313,8 +313,8 @@ describe('for_each', () => {
       `[template]\nsrc = "vhost"\ndest = "OUT/sites/{{name}}"\nfor_each = "/vhosts"\n${reload}`,
     );
     await fixture.put({ ...Object.fromEntries(names.map((name) => [`/vhosts/${name}`, 'bad'])), '/vhosts/y': 'good' });
-    // Each run identifies at least five more bad files.
-    for (let run = 0; run < 3; run++) await once();
+    // Each run tries five of the nine files, at random.
+    for (let run = 0; run < 30 && fixture.read('sites/y') === undefined; run++) await once();
     expect(await listSites()).toEqual(['y']);
     await fixture.put({ '/vhosts/a': 'corrected', '/vhosts/z': 'good' });
     expect(await once()).toBe(names.length - 1);

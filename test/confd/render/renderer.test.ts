@@ -210,12 +210,12 @@ describe('Renderer with a real store', () => {
     expect(failures.map((event) => event.stage)).toEqual(['render']);
   });
 
-  it('retries a failed reload until it succeeds, without rewriting the file', async () => {
+  it('retries a failed reload until it succeeds, without rewriting the file if rollback is off', async () => {
     await client.put('/app/a', '1');
     await writeResource(
       'x',
       '{{getv "/app/a"}}',
-      `reload_cmd = "echo r >> ${outPath('log')}; test $(wc -l < ${outPath('log')}) -ge 3"`,
+      `reload_cmd = "echo r >> ${outPath('log')}; test $(wc -l < ${outPath('log')}) -ge 3"\nrollback = false`,
     );
     const { renderer } = start();
     await expect.poll(() => reloads.map((event) => event.ok)).toEqual([false, false, true]);
@@ -361,7 +361,7 @@ describe('Renderer with a real store', () => {
     first.stop.abort();
     await first.done;
     // A process killed between rename and reload leaves the new file and the marker.
-    expect((await readdir(join(directory, 'out'))).sort()).toEqual(['.x.roster-pending', 'x']);
+    expect((await readdir(join(directory, 'out'))).sort()).toEqual(['.x.roster-pending', '.x.roster-previous', 'x']);
     await writeFile(outPath('permit'), '');
     start();
     await expect.poll(() => countLines('log')).toBe(1);

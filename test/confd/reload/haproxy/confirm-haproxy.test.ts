@@ -17,6 +17,7 @@ import { fetchBody, haproxyTemplate, Proxies } from '../proxies.ts';
 const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS };
 const SENT_RESULT = { ok: true, outcome: 'sent', output: '' };
 const SOCKET_SETTING = 'haproxy_socket = "OUT/admin.sock"';
+const NO_ROLLBACK = 'rollback = false';
 const CONFIRM_SETTING = 'confirm_reload = "haproxy"';
 
 const proxies = new Proxies();
@@ -103,7 +104,7 @@ describe('confirm_reload = "haproxy"', () => {
     ['keeps running after reload_cmd fails', "grep -q 'string four' OUT/lb.cfg && "],
   ])('backs off before resending an unchanged file if HAProxy %s', async (_name, guard) => {
     await changeResponse('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
-    await defineResource(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING);
+    await defineResource(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING, NO_ROLLBACK);
     const renderer = fixture.start();
     await expect
       .poll(() => renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)
@@ -116,7 +117,7 @@ describe('confirm_reload = "haproxy"', () => {
   it('retries a rejected file as soon as HAProxy is reloaded externally', async () => {
     const busy = await proxies.occupyPort();
     await changeResponse('three', `bind 127.0.0.1:${busy.port}`);
-    await defineResource(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING);
+    await defineResource(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING, NO_ROLLBACK);
     const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.error?.message, POLL_OPTIONS).toContain('rejected');
     busy.release();
@@ -126,7 +127,7 @@ describe('confirm_reload = "haproxy"', () => {
   });
 
   it('keeps the long backoff if the failed reload removed the socket, as a reload with -sf does', async () => {
-    await defineResource('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET_SETTING, CONFIRM_SETTING);
+    await defineResource('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET_SETTING, CONFIRM_SETTING, NO_ROLLBACK);
     const renderer = fixture.start();
     await expect.poll(() => fixture.reloads, POLL_OPTIONS).toHaveLength(1);
     const slowMs = Date.now() + SLOW_BACKOFF.minMs;
