@@ -18,7 +18,6 @@ export interface AutoPromoteFlags {
   canary?: string;
   promoteAfter?: string;
   check?: string;
-  allowUnconfirmed?: boolean;
   /** False with --no-service. */
   service?: string | false;
 }
@@ -37,8 +36,7 @@ export function addAutoPromoteFlags(command: Command): Command {
     )
     .option('--check <command>', 'with --promote-after: run this shell command every 10s; abort if it fails')
     .option('--service <name>', "with --promote-after: abort if this service fails its health check on a canary's node")
-    .option('--no-service', 'with --promote-after: ignore the health checks of services')
-    .option('--allow-unconfirmed', 'with --promote-after: accept canaries whose reload is sent but not confirmed');
+    .option('--no-service', 'with --promote-after: ignore the health checks of services');
 }
 
 /** Returns undefined if the flag is not set. Throws a CommandError for an invalid combination of flags. */
@@ -50,8 +48,6 @@ export function parseAutoPromoteFlags(flags: AutoPromoteFlags): AutoPromoteSetti
     if (value !== false && value?.trim() === '')
       throw new CommandError(`--${name} must not be empty`, Exit.BAD_ARGUMENTS);
   }
-  if (flags.allowUnconfirmed && after === undefined)
-    throw new CommandError('--allow-unconfirmed requires --promote-after', Exit.BAD_ARGUMENTS);
   if (after === undefined) return undefined;
   if (canary === undefined) throw new CommandError('--promote-after requires --canary', Exit.BAD_ARGUMENTS);
   const periodMs = parseDuration(after);

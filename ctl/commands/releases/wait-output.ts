@@ -15,12 +15,20 @@ import { formatNameList } from '../services/format.ts';
 
 export interface WaitResult extends Omit<WaitProgress, 'verdict'> {
   /** `pending` means that the wait has timed out. */
-  readonly verdict: RolloutVerdict | { readonly kind: 'superseded'; readonly why: string };
+  readonly verdict:
+    | RolloutVerdict
+    | { readonly kind: 'superseded'; readonly why: string }
+    | { readonly kind: 'denied' };
   readonly state: ReleaseState;
   readonly release: number;
   /** The prefixes that could not be read in the search for unreachable instances. */
   readonly denied: readonly string[];
 }
+
+const UNCONFIRMED_ADVICE = [
+  'The change is stored. To confirm reloads, set confirm_reload or probe_cmd in',
+  'the resource. To accept them unconfirmed, add --allow-unconfirmed.',
+];
 
 const formatNames = (rows: readonly Row[]): string => sanitizeForTerminal(formatNameList(listNames(rows)));
 const selectPending = (rows: readonly Row[]): Row[] => rows.filter((row) => !isFinished(row));
@@ -57,7 +65,7 @@ export function describeSuccess({ awaited }: WaitResult, elapsedMs: number): str
   ];
 }
 
-export function explainFailure({ verdict, state, awaited }: WaitResult): string | undefined {
+export function explainFailure({ verdict, state, awaited, denied }: WaitResult): string | undefined {
   const [tally, pending] = [describeTally(awaited), selectPending(awaited)];
   const undo = indent(formatDetail('To undo', suggestUndo(state, [])));
   switch (verdict.kind) {
@@ -76,7 +84,12 @@ export function explainFailure({ verdict, state, awaited }: WaitResult): string 
     case 'unconfirmable':
       return `${tally}; cannot confirm ${formatNames(pending)}\n  These instances report only releases, so publish the change as a release.`;
     case 'unconfirmed':
-      return `${tally}\n  Reload sent, not confirmed: ${formatNames(selectUnconfirmed(awaited))}.`;
+      return `${tally}\n  Reload sent, not confirmed: ${formatNames(selectUnconfirmed(awaited))}.${indent(UNCONFIRMED_ADVICE)}`;
+    case 'denied':
+      return `${tally}, but other instances may be unreachable${indent([
+        'The change is stored. Confirming it requires read permission on:',
+        ...denied.map((prefix) => `  ${sanitizeForTerminal(prefix)}`),
+      ])}`;
     case 'no-instances':
       return `no instance reports on ${formatDisplayKey(state.prefix)}\n  The change is stored, but not confirmed.`;
     case 'pending':

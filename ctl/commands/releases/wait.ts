@@ -1,5 +1,5 @@
 /** Implements `--wait`: polls the instances' reports until model/rollout-status/wait.ts has a verdict. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isTransient } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -31,19 +31,27 @@ const DEFAULT_TIMEOUT_MS = 3_600_000;
 export interface WaitFlags {
   wait?: boolean;
   timeout?: number;
+  allowUnconfirmed?: boolean;
   requireConfirmed?: boolean;
+  promoteAfter?: string;
   plan?: boolean;
   /** Set for a canary, in which case only the canary instances are awaited. */
   canary?: string;
 }
 
+/** `--require-confirmed` names the default. */
 export function addWaitFlags(command: Command): Command {
+  const promotes = command.options.some(({ long }) => long === '--promote-after');
+  const waitingFlags = promotes ? '--wait or --promote-after' : '--wait';
   return command
     .option('--wait', 'wait until every instance runs the new values; exit with code 1 if the rollout fails')
     .addOption(createTimeoutOption('with --wait: how long to wait (default: 1h)'))
-    .option('--require-confirmed', 'with --wait: exit with code 1 if a reload was sent but not confirmed')
+    .option('--allow-unconfirmed', `with ${waitingFlags}: accept a reload that was sent but not confirmed`)
+    .addOption(new Option('--require-confirmed').conflicts('allowUnconfirmed').hideHelp())
     .hook('preAction', () => {
-      const { wait, timeout, requireConfirmed } = command.opts<WaitFlags>();
+      const { wait, timeout, requireConfirmed, allowUnconfirmed, promoteAfter } = command.opts<WaitFlags>();
+      if (allowUnconfirmed && !wait && promoteAfter === undefined)
+        throw new CommandError(`--allow-unconfirmed requires ${waitingFlags}`, Exit.BAD_ARGUMENTS);
       const flag = timeout !== undefined ? '--timeout' : requireConfirmed && '--require-confirmed';
       if (flag && !wait) throw new CommandError(`${flag} requires --wait`, Exit.BAD_ARGUMENTS);
     });
@@ -89,7 +97,7 @@ async function poll(
   const wait = new RolloutWait({
     canary: flags.canary === undefined ? undefined : getCanaryRelease(initial),
     isFirstRelease: getStableRelease(initial) === 1,
-    requiresConfirmation: flags.requireConfirmed === true,
+    requiresConfirmation: !flags.allowUnconfirmed,
   });
   let last: WaitResult = { verdict: { kind: 'pending' }, awaited: [], lost: [], state: initial, release, denied: [] };
   const observe = async (): Promise<WaitResult> => {
@@ -103,7 +111,9 @@ async function poll(
     const crashedEarlier = reports.groups.flatMap((group) => group.crashedEarlier ?? []);
     const observed = wait.observe([...rows, ...(unreported?.rows ?? [])], performance.now(), crashedEarlier);
     warnHeld(context, observed.awaited);
-    return { ...observed, state, release, denied: unreported?.denied ?? [] };
+    const denied = unreported?.denied ?? [];
+    const isUnproven = observed.verdict.kind === 'complete' && denied.length > 0;
+    return { ...observed, ...(isUnproven && { verdict: { kind: 'denied' } }), state, release, denied };
   };
   for (;;) {
     const pollStartMs = performance.now();

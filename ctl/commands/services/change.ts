@@ -27,6 +27,7 @@ import {
   listInstanceRecords,
   listRenderedFiles,
   type RenderedFileStatus,
+  summarizeFiles,
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 import { type Edit, type OverrideResult, type TargetInstance, writeOverrides } from './write-overrides.ts';
@@ -37,6 +38,7 @@ const WATCHED_SERVICES_MAX = 32;
 export interface ChangeFlags extends RemainingFlags {
   /** Also wait for the renderers. */
   readonly wait?: boolean;
+  readonly allowUnconfirmed?: boolean;
   readonly timeout?: number;
 }
 
@@ -241,6 +243,12 @@ async function waitUntilApplied(
       );
     return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
   });
+  const unverified = flags.allowUnconfirmed ? [] : files.filter(({ isUnverified }) => isUnverified);
+  if (unverified.length > 0)
+    throw new CommandError(
+      `reload sent, not confirmed: ${sanitizeForTerminal(summarizeFiles(unverified))}\n` +
+        '  Set confirm_reload or probe_cmd in the resource, or add --allow-unconfirmed.',
+    );
   if (flags.wait && change.stopsTraffic) await waitForOpenRequests(context, scope, targets, deadline);
   return { files, duplicates };
 }

@@ -18,6 +18,7 @@ export function addSubcommand(parent: Command, usage: string, description: strin
 export function addWaitFlags(command: Command): Command {
   return command
     .option('--wait', 'wait until every renderer has removed the instances, and their open requests have ended')
+    .option('--allow-unconfirmed', 'with --wait: accept a reload that was sent but not confirmed')
     .addOption(
       createTimeoutOption(
         `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)}, plus the route's timeout for open requests)`,
@@ -43,4 +44,4 @@ export const UNCONFIRMED_HELP = 'Exits with code 1 if nothing matches, or no age
 export const LAST_INSTANCE_HELP =
   'Without --force, fails and changes nothing if a service would lose its last\nserving or held instance.';
 export const RENDERED_HELP =
-  'Waiting for renderers fails if none reports the service (--publish), or if one\nthat uses it is stale or unreachable.';
+  'Waiting for renderers fails if none reports the service, or if one that uses\nit is stale or unreachable.';

@@ -8,6 +8,7 @@ import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { computeRenderedState, listUnusableIds } from '../../../model/fleet/rendered.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { hasUnverifiedReload } from '../../../model/releases/report.ts';
 import { formatPublishedKey, isReloadConfirmed, type PublishedTemplate } from '../../../model/renderer-report.ts';
 import type { InstanceRecord } from '../../../model/services/layout.ts';
 import { formatNameList } from './format.ts';
@@ -23,6 +24,8 @@ export interface RenderedFileStatus {
   readonly reason?: string;
   /** Set for an `applied` file with a reload method. If false, the proxy may still use an earlier version. */
   readonly reloadConfirmed?: boolean | undefined;
+  /** Set for an `applied` file if the renderer would not notice that its proxy has rejected it. */
+  readonly isUnverified?: true;
   /** Unhealthy or drained instances that the file's template selected, limited to `removedIds` if given. */
   readonly unusable?: readonly string[];
 }
@@ -61,6 +64,7 @@ export function listRenderedFiles(
       ...rendered,
       state: isUnreported ? 'unconfirmed' : rendered.state,
       reloadConfirmed: rendered.state === 'applied' ? isReloadConfirmed(record) : undefined,
+      ...(rendered.state === 'applied' && hasUnverifiedReload(record) && { isUnverified: true }),
     };
   });
   const nodesWithFiles = new Set(files.map(({ node }) => node));
@@ -113,7 +117,7 @@ export function evaluateFiles(
   if (files.length === 0) {
     return {
       state: 'failed',
-      reason: `no renderer reports ${formatNameList(services)}; start the renderers with --publish`,
+      reason: `no renderer reports ${formatNameList(services)}; on etcd, start the renderers with --publish`,
     };
   }
   const waiting = find('failed') ?? find('pending');

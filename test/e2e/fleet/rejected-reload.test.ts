@@ -69,6 +69,10 @@ it('a reload without confirmation succeeds, but is not reported as live', async 
   await deployment.startRenderer('lb');
   await deployment.waitForOutput('service explain web', /web.conf on lb: written; reload sent, not confirmed/);
   expect(await deployment.ctl('service drain web --node a --wait')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('reload sent, not confirmed: web.conf on lb'),
+  });
+  expect(await deployment.ctl('service drain web --node a --wait --allow-unconfirmed')).toMatchObject({
     code: 0,
     stdout: 'Draining a. Reload sent, not confirmed: web.conf on lb.\n',
   });
@@ -77,6 +81,8 @@ it('a reload without confirmation succeeds, but is not reported as live', async 
     stdout: 'web has 1 unchecked instance. Reload sent, not confirmed: web.conf on lb.\n',
   });
   expect(await runJson('service explain web')).toMatchObject({ files: [{ state: 'applied', reloadConfirmed: false }] });
-  expect(await runJson('service drain web --node a --wait')).toMatchObject({ files: [{ reloadConfirmed: false }] });
+  expect(await runJson('service drain web --node a --wait --allow-unconfirmed')).toMatchObject({
+    files: [{ reloadConfirmed: false }],
+  });
   expect(await deployment.ctl('failing')).toMatchObject({ code: 0 });
 });

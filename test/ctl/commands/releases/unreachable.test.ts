@@ -226,17 +226,18 @@ it('warns a user who cannot read the node records, which may hold the only link 
   expect(JSON.parse((await ctl(`config status ${PREFIX} -w json`, 'ci')).stdout)).not.toHaveProperty('denied');
 });
 
-it.each(['', ' --canary instance=a'])('lists the records that a publisher cannot read after --wait%s', async (flag) => {
+it.each(['', ' --canary instance=a'])('fails --wait%s if the publisher cannot read some records', async (flag) => {
   await putProcess('host-a', true, { role: 'agent', reads: { api: [PREFIX] } });
   const config = await new RosterClient(client).config(PREFIX, { instance: 'a' });
   onTestFinished(() => config.close());
-  const { stdout } = await ctl(
+  const { code, stdout, stderr } = await ctl(
     `config publish ${PREFIX} pool=denied${flag.length} -m Next --wait -w json${flag}`,
     'ci',
   );
   if (flag) await ctl(`config abort ${PREFIX}`, 'ci');
+  expect([code, stderr]).toEqual([1, expect.stringContaining('Confirming it requires read permission on:')]);
   expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({
-    rollout: 'complete',
+    rollout: 'denied',
     denied: expect.arrayContaining([`${MARKERS_PREFIX}api/`]),
   });
 });

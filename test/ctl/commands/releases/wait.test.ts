@@ -75,6 +75,10 @@ it('never calls an unconfirmed reload updated, in any command', async () => {
   }
   const wait = `config publish ${prefix} -m Again --wait`;
   expect(await ctl(wait)).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/not confirmed: new and old\..*--allow-unconfirmed/s),
+  });
+  expect(await ctl(`${wait} --allow-unconfirmed`)).toMatchObject({
     code: 0,
     stdout: expect.stringMatching(/2 of 4 instances updated, 2 unconfirmed.*not confirmed: new and old\.\n$/s),
   });
