@@ -9,6 +9,8 @@ export type FailureStage = 'render' | 'guard' | 'check' | 'write' | 'reload';
 export interface Failure {
   readonly stage: FailureStage;
   readonly message: string;
+  /** The part of a template's error that is known to quote no value. */
+  readonly summary?: string;
 }
 
 export interface RenderEvent {

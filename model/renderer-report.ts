@@ -1,5 +1,5 @@
 /**
- * The per-template status that `roster confd --publish` writes to the store. The console reads it, so this file must
+ * The per-template status that `roster confd` writes to the store. The console reads it, so this file must
  * not use Node.js APIs.
  */
 
@@ -194,7 +194,8 @@ export function decodeName(name: string): string {
   }
 }
 
-/** Returns the key for one template. `node` is the renderer's hostname. */
-export function formatPublishedKey(node: string, resource: string): string {
-  return `${PUBLISHED_PREFIX}${encodeURIComponent(node)}/${encodeURIComponent(resource)}`;
+/** Returns the key for one template. `node` is the renderer's hostname, and `renderer` distinguishes its renderers. */
+export function formatPublishedKey(node: string, resource: string, renderer?: string): string {
+  const key = `${PUBLISHED_PREFIX}${encodeURIComponent(node)}/${encodeURIComponent(resource)}`;
+  return renderer === undefined ? key : `${key}/${renderer}`;
 }

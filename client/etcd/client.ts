@@ -256,8 +256,9 @@ export class Client extends KeyCalls {
 
   // ---- cluster
 
-  status(endpoint: string, options?: CallOptions): Promise<StatusResponse> {
-    return this.#call(rpcs.status, {}, { ...options, endpoint });
+  /** Without `endpoint`, any member answers. */
+  status(endpoint?: string, options?: CallOptions): Promise<StatusResponse> {
+    return this.#call(rpcs.status, {}, { ...options, ...(endpoint !== undefined && { endpoint }) });
   }
 
   memberList(options?: CallTarget & { serializable?: boolean }): Promise<MemberListResponse> {

@@ -271,6 +271,7 @@ async function openPublisher({ settings, backends, log }: Session): Promise<Publ
     labels: settings.labels,
     identity,
     withOutput: publish === 'output',
+    decision: backends.publishDecision,
     reporter,
     traffic: settings.noop ? undefined : new TrafficReports(backends.store, { node: nodeName, identity, log }),
     log,
@@ -297,7 +298,13 @@ async function runSession(
   if (settings.onetime) return renderOnce(session, signal, io, monitor);
   const mode = settings.watch ? 'watch' : 'poll';
   const renderer = createRenderer(session, io, monitor);
-  const traffic = watchTraffic(renderer, session, monitor);
+  let traffic: TrafficMonitor | undefined;
+  const startCounting = (publishes: boolean): void => {
+    if (!signal.aborted) traffic = watchTraffic(renderer, session, publishes, monitor);
+  };
+  const { publishDecision } = session.backends;
+  if (publishDecision === undefined) startCounting(true);
+  else void publishDecision.then(startCounting);
   if (!settings.noop && !settings.syncOnly) session.oldWorkers.watch(renderer, session.log);
   monitor?.watchOldWorkers(session.oldWorkers);
   try {
@@ -312,9 +319,10 @@ async function runSession(
 function watchTraffic(
   renderer: Renderer,
   { settings, log, publisher }: RunningSession,
+  publishes: boolean,
   monitor: Monitor | undefined,
 ): TrafficMonitor | undefined {
-  const reports = publisher?.traffic;
+  const reports = publishes ? publisher?.traffic : undefined;
   if (settings.noop || (reports === undefined && monitor === undefined)) return undefined;
   reports?.follow(() => renderer.catalog?.routes.table);
   const traffic = new TrafficMonitor(renderer, log, reports);

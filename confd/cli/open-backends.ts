@@ -30,6 +30,7 @@ import { Mirror } from '../keys/mirror.ts';
 import { openReleasedKeys } from '../keys/released-mirror.ts';
 import type { SecretKeyFile } from '../keys/secret-key-file.ts';
 import type { ServiceOrigin } from '../services/service-catalog.ts';
+import { decideToPublish } from './publish-decision.ts';
 import type { BackendKind, Settings } from './settings.ts';
 
 const REDIS_CONNECT_TIMEOUT_MS = 5_000;
@@ -50,6 +51,8 @@ export interface OpenedBackends {
   /** The etcd client, if etcd is one of the backends. */
   store: EtcdClient | undefined;
   services: ServiceOrigin | undefined;
+  /** With `--publish auto`: whether to publish. Pending until the store answers. */
+  publishDecision: Promise<boolean> | undefined;
   /** Closes the store client. Must be called after the last source is closed. */
   close(): void;
 }
@@ -259,6 +262,7 @@ export async function openBackends(
   const found = srvRecord === undefined || first === undefined ? undefined : await lookUpNodes(srvRecord, deps);
   let ownedClient: Client | undefined;
   let store: EtcdClient | undefined;
+  let publishDecision: Promise<boolean> | undefined;
   const open = async (kind: BackendKind): Promise<KeySourceFactory> => {
     if (kind === 'env') {
       return (log, watch) => new BackendKeySource(new EnvironmentBackend(deps.environment), log, watch);
@@ -280,8 +284,11 @@ export async function openBackends(
     // A one-time run has no last values to keep, and scripts rely on its exit code.
     const keepsDeletedPrefixes = !onetime && !settings.allowDeletedPrefix;
     const protection = { hold: buildHoldOptions(settings, 'catalog.json'), keepsDeletedPrefixes };
+    if (publish === 'auto')
+      publishDecision = client instanceof Client ? decideToPublish(client, nodeName, logger) : Promise.resolve(false);
     // Only a renderer that publishes its status can act as a canary.
-    if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, protection, settings.labels);
+    if (publish !== 'none' && !onetime && !noop)
+      return openReleasedKeys(client, nodeName, protection, settings.labels, publishDecision);
     return (log, options) => new Mirror(client, log, { ...options, ...protection });
   };
   const opened: KeySourceFactory[] = [];
@@ -300,5 +307,11 @@ export async function openBackends(
     nodeName: settings.nodeName,
     routing,
   };
-  return { open: opened.length === 1 ? opened[0]! : merged, store, services, close: () => ownedClient?.close() };
+  return {
+    open: opened.length === 1 ? opened[0]! : merged,
+    store,
+    services,
+    publishDecision,
+    close: () => ownedClient?.close(),
+  };
 }

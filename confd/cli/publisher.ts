@@ -7,7 +7,7 @@ import type { EtcdClient } from '../../client/kv/api.ts';
 import { ManagedKeys } from '../../client/presence/kept-keys.ts';
 import type { DesiredKeys } from '../../client/presence/lease-writer.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
-import { isTransient } from '../../core/errors.ts';
+import { GrpcStatus, isTransient, RosterError } from '../../core/errors.ts';
 import { Backoff } from '../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { EVERY_SERVICE } from '../../model/fleet/node-record.ts';
@@ -15,6 +15,7 @@ import { formatPublishedKey, type PublishedTemplate } from '../../model/renderer
 import type { StatusPublisher } from '../render/renderer-options.ts';
 import { DrainWatch } from '../traffic/drain-watch.ts';
 import type { TrafficReports } from '../traffic/traffic-reports.ts';
+import { hashIdentity } from './renderer-identity.ts';
 import { SubscriberReports } from './subscriber-reports.ts';
 
 export const LEASE_SECONDS = 30;
@@ -36,6 +37,8 @@ export interface PublisherOptions {
   identity?: string;
   /** Whether to also publish the rendered output. */
   withOutput: boolean;
+  /** Set if nobody has asked for the reports. They are brief, and nothing is written unless this resolves with true. */
+  decision?: Promise<boolean> | undefined;
   /** Started with the first reports, and closed with the publisher. */
   reporter?: NodeReporter | undefined;
   /** Started with the first reports, and closed with the publisher. */
@@ -47,6 +50,7 @@ export interface PublisherOptions {
 
 export class Publisher extends ManagedKeys implements StatusPublisher {
   readonly withOutput: boolean;
+  readonly isBrief: boolean;
   readonly reporter: NodeReporter | undefined;
   readonly traffic: TrafficReports | undefined;
   protected override readonly title = 'the template reports';
@@ -59,7 +63,11 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
   #values: DesiredKeys = new Map();
   #updatedAtMs = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
+  /** Whether the keys name this renderer, so that they cannot collide with those of another one on the host. */
+  #hasOwnKeys: boolean;
+  #isEnabled: boolean;
   #isClosed = false;
+  #hasTemplates = false;
   #hasWarned = false;
 
   /** The caller closes the client after {@link close}. */
@@ -70,6 +78,13 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
     this.#options = options;
     this.#subscribers = new SubscriberReports(client, options.node, options.identity ?? '', options.labels ?? {});
     this.withOutput = options.withOutput;
+    this.isBrief = options.decision !== undefined;
+    this.#hasOwnKeys = this.isBrief;
+    this.#isEnabled = options.decision === undefined;
+    void options.decision?.then((isEnabled) => {
+      this.#isEnabled = isEnabled;
+      if (this.#hasTemplates) this.update(this.#readTemplates);
+    });
     this.reporter = options.reporter;
     this.reporter?.addSources({
       uses: () => listUsedServices([...this.#reports.values()]),
@@ -83,7 +98,8 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
 
   update(read: () => readonly PublishedTemplate[]): void {
     this.#readTemplates = read;
-    if (this.#isClosed) return;
+    this.#hasTemplates = true;
+    if (this.#isClosed || !this.#isEnabled) return;
     const delayMs = Math.max(SETTLE_MS, this.#updatedAtMs + UPDATE_INTERVAL_MS - performance.now());
     this.#timer ??= setTimeout(() => this.#collectReports(), delayMs);
   }
@@ -110,6 +126,11 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
 
   /** Warns once. The renderer itself reports an unreachable store. */
   protected override reportProblem({ cause }: Error): void {
+    if (cause instanceof RosterError && cause.status === GrpcStatus.ALREADY_EXISTS && !this.#hasOwnKeys) {
+      this.#hasOwnKeys = true;
+      this.update(this.#readTemplates);
+      return;
+    }
     const { log } = this.#options;
     const fields = { error: toErrorMessage(cause), prefix: formatPublishedKey(this.#options.node, '') };
     if (this.#hasWarned || isTransient(cause)) {
@@ -123,8 +144,9 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
   #collectReports(): void {
     this.#timer = undefined;
     this.#updatedAtMs = performance.now();
+    const renderer = this.#hasOwnKeys ? hashIdentity(this.#options.identity ?? '') : undefined;
     const reports = this.#drains.annotate(this.#readTemplates()).map((template) => {
-      const key = formatPublishedKey(this.#options.node, template.resource);
+      const key = formatPublishedKey(this.#options.node, template.resource, renderer);
       return [key, this.#addFailureTime(template, this.#reports.get(key))] as const;
     });
     const values = new Map(reports.map(([key, report]) => [key, Buffer.from(JSON.stringify(report))]));

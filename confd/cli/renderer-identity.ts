@@ -19,6 +19,10 @@ export function formatIdentity({ confDir, templates, proxy }: Definitions): stri
   return [...(main === undefined ? [] : [main]), ...dests].join('\0');
 }
 
+/** A short form for keys. */
+export const hashIdentity = (identity: string): string =>
+  createHash('sha256').update(identity).digest('hex').slice(0, 8);
+
 /** `given` is the value of --state-dir. */
 export function chooseBaseStateDir(given: string, confDir: string | undefined, environment: Environment): string {
   return given || (confDir === undefined ? findUserStateDir(environment) : `${confDir}/.state`);

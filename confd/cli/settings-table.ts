@@ -67,10 +67,11 @@ const OPERATION_SETTINGS = {
   },
   publish: {
     ...choice(
-      'none',
-      ['none', 'state', 'output'],
-      'publish file status (state) or status and contents (output) to the store; --publish alone means state ' +
-        '(default none)',
+      'auto',
+      ['auto', 'none', 'state', 'output'],
+      'what to publish to the store: file status with full errors (state), also file contents (output), or nothing ' +
+        '(none); auto publishes status without command output or values, if watching a Roster cluster; --publish ' +
+        'alone means state (default auto)',
     ),
     bareValue: 'state',
   },

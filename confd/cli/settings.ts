@@ -106,8 +106,8 @@ export interface Settings {
   listen: string | undefined;
   /** Allowed Host headers for `listen`, in addition to this host's own names. */
   allowedHosts: readonly string[];
-  /** How much to publish to the store about each template. */
-  publish: 'none' | 'state' | 'output';
+  /** How much to publish to the store about each template. With `auto`, publish-decision.ts decides. */
+  publish: 'auto' | 'none' | 'state' | 'output';
   /** The node name used in the published keys. */
   nodeName: string;
   /** Labels used to select canaries. */
@@ -279,17 +279,28 @@ function readLabels({ values, given }: Flags): Settings['labels'] {
   return Object.fromEntries(pairs);
 }
 
-function listWarnings({ values, given }: Flags, backends: readonly BackendKind[]): string[] {
+/** A dry run would replace the reports of the renderer that it imitates. */
+function choosePublishing({ values }: Flags, hasProxy: boolean, watchesStore: boolean): Settings['publish'] {
+  if (values.publish !== 'auto') return values.publish;
+  if (hasProxy) return 'state';
+  return watchesStore && !values.noop && !values.onetime && !values.stdout ? 'auto' : 'none';
+}
+
+function listWarnings(
+  { values, given }: Flags,
+  backends: readonly BackendKind[],
+  publish: Settings['publish'],
+): string[] {
   const warnings: string[] = [];
   const warn = (name: string, reason: string) => warnings.push(`${given.get(name)} has no effect${reason}`);
   for (const [name, purpose] of Object.entries(IGNORED_SETTINGS)) {
     if (given.has(name)) warn(name, `: it only applies to ${purpose}`);
   }
   if (values.file.length > 0 && !backends.includes('file')) warn('file', ' without --backend file');
-  if (values.publish !== 'none') {
+  if (values.publish === 'state' || values.publish === 'output') {
     if (!backends.includes('etcd')) warn('publish', ' without --backend etcdv3');
     if (values.onetime || values.stdout) warn('publish', ' with --onetime');
-  } else if (given.has('label') && values.proxy === '') warn('label', ' without --publish');
+  } else if (given.has('label') && publish === 'none') warn('label', ' without --publish');
   return warnings;
 }
 
@@ -331,6 +342,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
   const confDir = findConfDir(flags);
   const proxy = readProxy(flags);
   const watch = given.has('watch') ? values.watch : templates.length > 0 || proxy !== undefined;
+  const publish = choosePublishing(flags, proxy !== undefined, watch && hasEtcd);
   const join =
     joinFile === undefined
       ? undefined
@@ -375,7 +387,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     timeoutMs: values.timeout,
     listen: values.listen || undefined,
     allowedHosts: values['allow-host'],
-    publish: proxy === undefined || given.has('publish') ? values.publish : 'state',
+    publish,
     // Not the enrolled name: containers that share a state directory would overwrite each other's reports.
     nodeName: values['node-name'] || hostname(),
     labels: readLabels(flags),
@@ -387,6 +399,6 @@ export async function readSettings(argv: readonly string[], environment: Environ
     learnMembers: !values['no-learn-members'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],
-    warnings: [...flags.warnings, ...listWarnings(flags, backends)],
+    warnings: [...flags.warnings, ...listWarnings(flags, backends, publish)],
   };
 }

@@ -1,11 +1,11 @@
 /**
  * Merges the releases used by a renderer's templates into one report per configuration; see model/releases/report.ts.
  */
-import { createHash } from 'node:crypto';
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { formatSubscriberKey, hasUnverifiedReload, type SubscriberReport } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
+import { hashIdentity } from './renderer-identity.ts';
 
 export class SubscriberReports {
   readonly #client: EtcdClient;
@@ -20,7 +20,7 @@ export class SubscriberReports {
     this.#labels = labels;
     this.#client = client;
     this.#node = node;
-    this.#identity = createHash('sha256').update(identity).digest('hex').slice(0, 8);
+    this.#identity = hashIdentity(identity);
   }
 
   update(templates: readonly PublishedTemplate[]): void {

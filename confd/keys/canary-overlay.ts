@@ -13,7 +13,7 @@ import { RETRY_MIN_MS, readAndConfirm, waitForChange } from '../../client/mirror
 import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToByteString } from '../../core/util/bytes.ts';
-import { Backoff } from '../../lib/async/wait.ts';
+import { Backoff, waitForAbort } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
 import { type Assignment, assignRelease, loadCanaryChanges } from '../../model/releases/assignment.ts';
@@ -66,8 +66,18 @@ export class CanaryOverlay {
   #wasDenied = false;
   readonly #deniedBackoff = new Backoff(RETRY_MIN_MS, DENIED_RETRY_MS);
   #ready: Promise<void>;
+  readonly #reports: Promise<boolean> | undefined;
+  #ignoresReleases = false;
 
-  constructor(client: EtcdClient, keys: OverlayTarget, instance: CanaryCandidate, log: Logger) {
+  /** If `reports` resolves with false, nobody could observe a canary here, so the releases are ignored. */
+  constructor(
+    client: EtcdClient,
+    keys: OverlayTarget,
+    instance: CanaryCandidate,
+    log: Logger,
+    reports?: Promise<boolean>,
+  ) {
+    this.#reports = reports;
     this.#client = client;
     this.#keys = keys;
     this.#instance = instance;
@@ -99,6 +109,7 @@ export class CanaryOverlay {
 
   /** With `awaitsNewScopes`, the assignments are unknown again until the records of the added scopes are read. */
   setScopes(scopes: readonly string[], awaitsNewScopes: boolean): void {
+    if (this.#ignoresReleases) return;
     if (this.#running !== undefined && scopes.join('\0') === this.#scopes.join('\0')) return;
     const isNew = (scope: string): boolean => !this.#scopes.some((known) => inScope(known, scope));
     if (awaitsNewScopes && this.#areAssignmentsKnown && scopes.some(isNew)) this.#ready = this.#markUnknown();
@@ -141,6 +152,10 @@ export class CanaryOverlay {
 
   /** Rereads all records after any change, so that they are always at one revision. */
   async #run(): Promise<void> {
+    if (this.#reports !== undefined && !(await Promise.race([this.#reports, waitForAbort(this.#stopped.signal)]))) {
+      this.#ignoresReleases = true;
+      return this.#markKnown();
+    }
     while (!this.#stopped.signal.aborted) {
       this.#watchController = new AbortController();
       const signal = AbortSignal.any([this.#stopped.signal, this.#watchController.signal]);

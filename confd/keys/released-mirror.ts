@@ -8,24 +8,30 @@ import type { KeySource, KeySourceFactory } from './key-source.ts';
 import type { KeyTree } from './key-tree.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
 
-/** Canaries select this renderer by its node name or its labels. */
+/** Canaries select this renderer by its node name or its labels. It ignores releases if `reports` resolves with false. */
 export const openReleasedKeys =
   (
     client: EtcdClient,
     name: string,
     protection: Pick<MirrorOptions, 'hold' | 'keepsDeletedPrefixes'> = {},
     labels: CanaryCandidate['labels'] = {},
+    reports?: Promise<boolean>,
   ): KeySourceFactory =>
   (log, options) =>
-    new ReleaseAwareMirror(client, log, { ...options, ...protection, instance: { name, labels } });
+    new ReleaseAwareMirror(client, log, { ...options, ...protection, instance: { name, labels } }, reports);
 
 class ReleaseAwareMirror extends Mirror implements KeySource {
   readonly releases: CanaryOverlay;
   readonly #infersScopes: boolean;
 
-  constructor(client: EtcdClient, log: Logger, options: MirrorOptions & { instance: CanaryCandidate }) {
+  constructor(
+    client: EtcdClient,
+    log: Logger,
+    options: MirrorOptions & { instance: CanaryCandidate },
+    reports: Promise<boolean> | undefined,
+  ) {
     super(client, log, options);
-    this.releases = new CanaryOverlay(client, this, options.instance, log);
+    this.releases = new CanaryOverlay(client, this, options.instance, log, reports);
     this.#infersScopes = options.infersScopes ?? false;
   }
 

@@ -2,6 +2,15 @@
 
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { Failure, FailureStage, RendererHooks } from '../events.ts';
+import { ReadError } from '../keys/reader.ts';
+import { GuardError } from '../targets/guards.ts';
+import { TemplateError } from '../templates/handlebars.ts';
+
+function findSummary(error: unknown): string | undefined {
+  if (error instanceof ReadError || error instanceof GuardError) return error.message;
+  if (error instanceof TemplateError && error.place !== undefined) return `error at ${error.place}`;
+  return error instanceof Error ? findSummary(error.cause) : undefined;
+}
 
 export class FailureState {
   readonly #target: { readonly resource: string; readonly dest: string };
@@ -25,7 +34,8 @@ export class FailureState {
     const isRepeat = this.#failure?.stage === stage && this.#failure.message === message;
     if (isRepeat) this.#log.debug(fields, 'failed again');
     else this.#log.error(fields, `${stage} failed`);
-    this.#failure = { stage, message };
+    const summary = stage === 'render' ? findSummary(error) : undefined;
+    this.#failure = { stage, message, ...(summary !== undefined && { summary }) };
     this.#hooks.onFailure?.({ ...this.#target, stage, message });
   }
 

@@ -6,6 +6,7 @@ import { summarizeReads } from '../keys/reads-summary.ts';
 import { describeAction, expandActionPlaceholders, type ReloadAction } from '../reload/reload-action.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { createExcerpt, type OnDisk, type OutputExcerpt, type TargetHistory } from '../targets/target-history.ts';
+import { SEE_LOG, summarizeAction, summarizeFailure, summarizeRouting } from './brief-report.ts';
 import type { KeyReader, KeyReaderIndex, UnitStatus } from './unit-types.ts';
 
 /** Maximum length of a published error, which may quote command output. */
@@ -40,20 +41,24 @@ export interface DescribedReloads {
 
 /**
  * `directory` contains the resource files. `readBy` tracks the keys that each target read. `rejection` is the reason
- * why the service is not using the files.
+ * why the service is not using the files. For `isBrief`, see brief-report.ts.
  */
 export function describeTemplate(
   template: DescribedTemplate,
   directory: string,
   reloads: DescribedReloads,
   readBy: KeyReaderIndex,
-  rejection?: Failure,
+  rejection: Failure | undefined,
+  isBrief: boolean,
 ): PublishedTemplate {
   const { file, index, src, dest, scopes, forEach, infersKeys } = template.resource;
   const units = [...template.units];
   const histories = units.map(({ history }) => history);
   const statuses = template.status();
-  const error = statuses.find((status) => status.error !== undefined)?.error ?? rejection;
+  const failure = statuses.find((status) => status.error !== undefined)?.error ?? rejection;
+  const error = isBrief ? failure && summarizeFailure(failure) : failure;
+  const routing = template.describeRouting();
+  const action = reloads.action && expandActionPlaceholders(reloads.action, dest);
   const isDone = statuses.every(({ state }) => state === 'in sync');
   const collectOutput = (pick: (history: TargetHistory) => OutputExcerpt | undefined) =>
     forEach === undefined ? histories[0] && pick(histories[0]) : joinOutputs(units, pick);
@@ -72,7 +77,7 @@ export function describeTemplate(
     prefixes: prefixes.map((scope) => scope || '/'),
     reads: summary,
     ...template.describeServices(),
-    routing: template.describeRouting(),
+    routing: isBrief ? routing && summarizeRouting(routing) : routing,
     state: error !== undefined ? 'failed' : isDone ? 'ok' : 'waiting',
     revision: findLatest(histories.map(({ revision }) => revision)),
     error: error && truncateText(`${error.stage}: ${error.message}`),
@@ -80,7 +85,7 @@ export function describeTemplate(
     renderedAt: toIsoTime(findLatest(histories.map(({ renderedAtMs }) => renderedAtMs))),
     writtenAt: toIsoTime(findLatest(histories.map(({ writtenAtMs }) => writtenAtMs))),
     checkedAt: toIsoTime(findLatest(histories.map(({ checkedAtMs }) => checkedAtMs))),
-    reload: reloads.action && truncateText(describeAction(expandActionPlaceholders(reloads.action, dest))),
+    reload: action && truncateText(isBrief ? summarizeAction(action) : describeAction(action)),
     reloadConfirmed: reloads.action && reloads.isConfirmed,
     verifiesReloads: reloads.action && reloads.isVerified ? true : undefined,
     reloadedAt: toIsoTime(reloads.lastMs),
@@ -98,11 +103,13 @@ export function withFileErrors(
   templates: readonly PublishedTemplate[],
   directory: string,
   errors: readonly { readonly file: string; readonly message: string }[],
+  isBrief: boolean,
 ): PublishedTemplate[] {
   const all = [...templates];
   for (const { file, message } of errors) {
     const resource = relative(directory, file);
-    const failure = { state: 'failed', error: truncateText(message) } as const;
+    const error = isBrief ? `the resource file is invalid; ${SEE_LOG}` : truncateText(message);
+    const failure = { state: 'failed', error } as const;
     const at = all.findIndex((template) => template.resource === resource);
     if (at === -1) all.push({ resource, prefixes: [], reloads: 0, ...failure });
     else all[at] = { ...all[at]!, ...failure };

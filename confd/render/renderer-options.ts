@@ -62,6 +62,8 @@ export interface RendererOptions {
 export interface StatusPublisher {
   /** Whether the publisher needs the rendered output. */
   readonly withOutput: boolean;
+  /** Whether the reports must quote no command, no output and no value. */
+  readonly isBrief?: boolean;
   /** `read` returns the current state when it is called. */
   update(read: () => readonly PublishedTemplate[]): void;
 }

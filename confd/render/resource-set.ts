@@ -257,7 +257,12 @@ export class ResourceSet {
   }
 
   /** Describes each template for `--publish`. `directory` contains the resource files. */
-  describe(directory: string, retryAtMs: number | undefined, index: KeyReaderIndex): PublishedTemplate[] {
+  describe(
+    directory: string,
+    retryAtMs: number | undefined,
+    index: KeyReaderIndex,
+    isBrief: boolean,
+  ): PublishedTemplate[] {
     const { action, confirmation, probeCommand } = this.resource.reload;
     const isRestart = action?.kind === 'child' && action.signal === undefined;
     const isVerified = isRestart || (confirmation ?? probeCommand) !== undefined;
@@ -270,7 +275,9 @@ export class ResourceSet {
       lastMs: this.#reloadedAtMs,
       retryAtMs,
     };
-    return this.#targets.map((targets) => describeTemplate(targets, directory, reloads, index, this.rejection));
+    return this.#targets.map((targets) =>
+      describeTemplate(targets, directory, reloads, index, this.rejection, isBrief),
+    );
   }
 
   /** Forces a new render and a comparison with the disk. */

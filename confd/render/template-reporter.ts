@@ -17,6 +17,7 @@ export class TemplateReporter {
   readonly #definitions: Pick<ResourceDefinitions, 'errors'>;
   readonly #directory: string;
   readonly #publisher: StatusPublisher | undefined;
+  readonly #isBrief: boolean;
   #releases: CanaryOverlay | undefined;
   #reports: ReleaseReports | undefined;
 
@@ -29,6 +30,7 @@ export class TemplateReporter {
     this.#definitions = definitions;
     this.#directory = resolveResourceDir(options.confDir ?? '');
     this.#publisher = options.publisher;
+    this.#isBrief = options.publisher?.isBrief ?? false;
   }
 
   /** Without this call, the status has no release fields and no canary is rejected. */
@@ -72,13 +74,13 @@ export class TemplateReporter {
           this.#reports?.describe(template, progress, findRunningReleases(entry.set)) ?? template,
       ),
     );
-    return withFileErrors(templates, this.#directory, this.#definitions.errors);
+    return withFileErrors(templates, this.#directory, this.#definitions.errors, this.#isBrief);
   }
 
   #listTemplates(entries: readonly GroupedResource[]): [PublishedTemplate, RenderProgress][] {
     return entries.flatMap(({ set, group }) => {
       const isSettled = group.isSettled(set);
-      const templates = set.describe(this.#directory, group.findRetryMs(set), this.#resources.index);
+      const templates = set.describe(this.#directory, group.findRetryMs(set), this.#resources.index, this.#isBrief);
       return templates.map((template): [PublishedTemplate, RenderProgress] => {
         if (isSettled && (set.failed || set.rejection !== undefined)) return [template, 'failed'];
         const isWaiting = template.state === 'waiting' || set.pacing?.isDeferring || set.pacing?.isVerifying;

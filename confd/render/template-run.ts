@@ -9,6 +9,7 @@ import { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import type { RenderReads } from '../keys/reader.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
+import { GuardError } from '../targets/guards.ts';
 import type { FileContent } from '../targets/target-file.ts';
 import { NameCache } from '../templates/name-lookups.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
@@ -20,7 +21,7 @@ import type { UnitSettings } from './unit-types.ts';
 
 /** Wraps a broken template's error to note that the last accepted version is still in use. */
 export function createFallbackError(error: unknown): Error {
-  return new Error(`${toErrorMessage(error)}; still using the last working version`);
+  return new Error(`${toErrorMessage(error)}; still using the last working version`, { cause: error });
 }
 
 export interface RenderResult extends FileContent {
@@ -238,7 +239,7 @@ export class TemplateRun {
       const isSuspect = !this.#settings.allowEmptyServices && [...edited.values()].includes(false);
       this.#typo = isSuspect && this.renderAccepted(tree) ? findServiceTypo(services.queries, edited) : undefined;
     }
-    if (this.#typo !== undefined) throw new Error(describeServiceTypo(this.#typo, this.hasSecretReads));
+    if (this.#typo !== undefined) throw new GuardError(describeServiceTypo(this.#typo, this.hasSecretReads));
   }
 
   #createRender(tree: KeyTree): DecryptingRender {

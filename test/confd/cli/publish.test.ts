@@ -1,4 +1,4 @@
-import { writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
@@ -126,10 +126,10 @@ describe('--publish', () => {
     await stop();
   });
 
-  it('is off by default and has no effect without a store', async () => {
+  it('writes nothing with none, and has no effect without a store', async () => {
     await fixture.put({ '/app/a': '1' });
     await defineResource('x', 'a={{getv "/app/a"}}');
-    const stop = run([]);
+    const stop = run(['-publish', 'none']);
     await expect.poll(() => fixture.read('x')).toBe('a=1');
     await stop();
     const { revision, kvs } = await fixture.client.getPrefix('/');
@@ -145,7 +145,7 @@ describe('--publish', () => {
     const complain = (text: string) => void complaints.push(text);
     const options = { environment: {}, complain };
     expect(await runConfd(['-publish', 'all'], new AbortController().signal, options)).toBe(2);
-    expect(complaints.join()).toContain('"all" for flag --publish: must be one of none, state, output');
+    expect(complaints.join()).toContain('"all" for flag --publish: must be one of auto, none, state, output');
   });
 
   it('republishes after losing its lease', async () => {
@@ -251,6 +251,37 @@ keys = ["/app"]
     await stop();
   });
 
+  it.each([
+    ['check', 'a={{getv "/app/a"}}', 'check_cmd = "cat {{src}}; exit 7"', 'check: exit status 7'],
+    ['reload', 'a={{getv "/app/a"}}', 'reload_cmd = "echo hunter2; exit 3"', 'reload: exit status 3'],
+    ['template', '{{atoi (getv "/app/a")}}', 'engine = "go"', 'render: error at '],
+    ['format', '{{getv "/app/a"}}', 'output_format = "json"', 'check: failed'],
+    ['resource file', '', 'mode = "hunter2"', 'the resource file is invalid'],
+  ])('reports a failed %s by default, and quotes nothing', async (_name, template, fields, error) => {
+    await fixture.put({ '/app/a': 'hunter2' });
+    await defineResource('x', template, fields);
+    const stop = run([]);
+    await expect.poll(async () => Object.values(await readPublished())[0]?.error).toContain(error);
+    const { kvs } = await fixture.client.getPrefix('/_roster/');
+    expect(kvs.map(({ value }) => Buffer.from(value).toString()).join()).not.toContain('hunter2');
+    await stop();
+    expect((await fixture.client.getPrefix('/_roster/')).kvs).toEqual([]);
+  });
+
+  it.each([[[]], [['-publish']]])('keeps the reports of two renderers on one host apart with %j', async (flags) => {
+    await defineResource('x', 'a');
+    const other = join(fixture.directory, 'other');
+    await mkdir(join(other, 'conf.d'), { recursive: true });
+    const src = join(fixture.directory, 'templates/x.hbs');
+    await writeFile(join(other, 'conf.d/x.toml'), `[template]\nsrc = "${src}"\ndest = "${fixture.outPath('y')}"`);
+    const stops = [run(flags), run([...flags, '-confdir', other])];
+    const listDests = async () => Object.values(await readPublished()).map(({ dest }) => dest);
+    await expect.poll(async () => (await listDests()).sort()).toEqual([fixture.outPath('x'), fixture.outPath('y')]);
+    await stops[0]!();
+    expect(await listDests()).toEqual([fixture.outPath('y')]);
+    await stops[1]!();
+  });
+
   it('warns once and keeps rendering if the store rejects the writes', async () => {
     const store = await startStore();
     const access = ['--endpoints', store.endpoint, '--user', 'root:pw'];
@@ -269,6 +300,12 @@ keys = ["/app"]
       await ctl('put /app/a 1', anonymous);
       await ctl('auth enable', anonymous);
       await defineResource('x', 'a={{getv "/app/a"}}');
+      const defaultLog = createRecordingLog();
+      const stopDefault = run([], { client, log: defaultLog });
+      await expect.poll(() => fixture.read('x')).toBe('a=1');
+      await stopDefault();
+      expect(defaultLog.lines).toContain('info not publishing template status without write permission');
+      expect(defaultLog.lines.filter((line) => /^(warn|error)/.test(line))).toEqual([]);
       const log = createRecordingLog();
       const stop = run(['-publish', 'state'], { client, log });
       const warnings = () => log.lines.filter((line) => line.startsWith('warn'));

@@ -68,6 +68,16 @@ describe("confd's command line", () => {
     expect(await read(['etcd', '--prefix', 'env'])).toMatchObject({ backends: ['etcd'], prefix: 'env' });
   });
 
+  it.each([
+    ['--watch', 'auto'],
+    ['--watch --noop', 'none'],
+    ['--watch --onetime', 'none'],
+    ['--watch --backend env', 'none'],
+    ['--interval 10', 'none'],
+  ])('with %s, publishes %s by default', async (flags, publish) => {
+    expect(await read(flags.split(' '))).toMatchObject({ publish, warnings: [] });
+  });
+
   it('treats a bare --publish as "state" without consuming the next flag', async () => {
     const expected = { publish: 'state', nodeName: 'rack-1' };
     expect(await read(['--publish', '--node-name', 'rack-1'])).toMatchObject(expected);
@@ -75,7 +85,7 @@ describe("confd's command line", () => {
     for (const flags of [['--publish', 'output'], ['--publish=output']]) {
       expect(await read(flags)).toMatchObject({ publish: 'output' });
     }
-    await expect(read(['--publish='])).rejects.toThrow('must be one of none, state, output');
+    await expect(read(['--publish='])).rejects.toThrow('must be one of auto, none, state, output');
   });
 
   it('warns about flags that have no effect', async () => {
