@@ -7,8 +7,10 @@ import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { silentLogger, toErrorMessage } from '../../lib/log/log.ts';
 import { isProxyTarget } from '../proxies/proxy-target.ts';
 import { ProxyTemplate } from '../proxies/proxy-template.ts';
+import { AcceptedTemplates } from '../render/accepted-templates.ts';
 import { describeLiteralOutsideKeys } from '../render/outside-keys.ts';
 import { findRolloutConflict } from '../render/rollout-conflict.ts';
+import { describeServiceTypo, type RejectedEdit } from '../render/service-typo.ts';
 import { loadResources, type ProxyFlag, resolveTemplateDir } from '../resources/conf-directory.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { TemplateCache } from '../templates/template-cache.ts';
@@ -28,6 +30,7 @@ export async function checkConfiguration(
   const confDir = settings.proxy?.confDir ?? settings.confDir;
   const templates = new TemplateCache(resolveTemplateDir(confDir));
   const environment = settings.backends.includes('env') ? variables : undefined;
+  const accepted = new AcceptedTemplates({ confDir, stateDir: settings.stateDir, log: silentLogger, noop: true });
   let count = 0;
   try {
     const {
@@ -41,7 +44,12 @@ export async function checkConfiguration(
       const { file, warnings, templates: all } = resource;
       notes.push(...warnings.map((warning) => `${file}: ${warning}`));
       count += all.length;
-      for (const template of all) await checkTemplate(file, template, templates, { problems, notes });
+      for (const template of all) {
+        const saved = await accepted.readSaved(template);
+        if (saved !== undefined) templates.restore(saved);
+        const typo = settings.allowEmptyServices ? undefined : await accepted.readRejectedEdit(template);
+        await checkTemplate(file, template, templates, typo, { problems, notes });
+      }
       const conflict = findRolloutConflict(resource, templates);
       if (conflict !== undefined) problems.push(`${file}: ${conflict}`);
     }
@@ -62,12 +70,15 @@ async function checkTemplate(
   file: string,
   template: TemplateResource,
   templates: TemplateCache,
+  typo: RejectedEdit | undefined,
   { problems, notes }: { problems: string[]; notes: string[] },
 ): Promise<void> {
   const { src, engine } = template;
   try {
     const proxyTemplate = isProxyTarget(template) ? new ProxyTemplate(template, templates, CHECKING) : undefined;
     const compiled = await (proxyTemplate?.load() ?? templates.load(src, engine));
+    if (typo !== undefined && typo.edit === compiled.sources?.digest)
+      problems.push(`${file}: rejected when it was last rendered: ${describeServiceTypo(typo)}`);
     problems.push(...(proxyTemplate?.includeProblems ?? []));
     if (proxyTemplate?.ignoredIncludes !== undefined) notes.push(proxyTemplate.ignoredIncludes);
     if (compiled.warning !== undefined) notes.push(`${src}: ${compiled.warning}`);

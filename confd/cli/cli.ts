@@ -16,7 +16,7 @@ import { SecretKeyFile } from '../keys/secret-key-file.ts';
 import { PROXY_STOP_SIGNALS, StandaloneProxy } from '../proxies/standalone.ts';
 import { OldWorkerKeeper } from '../reload/old-workers/keeper.ts';
 import { SupervisedChildren } from '../reload/supervised-children.ts';
-import { AcceptedTemplates } from '../render/accepted-templates.ts';
+import type { AcceptedVersions } from '../render/accepted-templates.ts';
 import { Renderer } from '../render/renderer.ts';
 import { ReplicaFiles } from '../routes/certificates/replica-files.ts';
 import { isReloadPending } from '../targets/target.ts';
@@ -212,7 +212,7 @@ async function runSessions(
     if (!session.settings.onetime) reloads = reloads.then(reload);
     return reloads;
   });
-  const accepted = new AcceptedTemplates();
+  const accepted: AcceptedVersions = new Map();
   for (;;) {
     const publisher = await openPublisher(session);
     try {
@@ -250,7 +250,7 @@ async function openMonitor(
 }
 
 interface RunningSession extends Session, Processes {
-  accepted: AcceptedTemplates;
+  accepted: AcceptedVersions;
   stopping: AbortSignal;
   publisher: Publisher | undefined;
 }

@@ -33,6 +33,8 @@ import { describeIgnoredIncludes, describeStaleSettings, listBlocked, summarizeP
 import { BUILT_IN, detectFeatures, findTemplateSource } from './template-source.ts';
 import { type RenderedRoutes, renderVersion, type TemplateVersion } from './template-version.ts';
 
+type BoundVersion = TemplateVersion & { readonly template: CompiledTemplate };
+
 export class ProxyTemplate {
   readonly #target: ProxyTarget;
   readonly #cache: TemplateCache;
@@ -44,7 +46,7 @@ export class ProxyTemplate {
   readonly #problemLog: ProblemLog<{ problem: string }>;
   readonly #stateLog: ProblemLog<{ problem: string }>;
   #source = BUILT_IN;
-  #current: (TemplateVersion & { readonly template: CompiledTemplate }) | undefined;
+  #current: BoundVersion | undefined;
   #rendered: RenderedRoutes | undefined;
 
   constructor(target: ProxyTarget, cache: TemplateCache, settings: ProxyTemplateSettings) {
@@ -119,17 +121,33 @@ export class ProxyTemplate {
     const options = await this.#installed.inspect(proxy);
     const includes = await this.#store.refresh(isFailing);
     const builtIn = this.#source.isBuiltIn ? PROXIES[proxy.name].formatTemplate(options) : undefined;
-    const base = await this.#cache.load(src, engine, builtIn);
+    const current = this.#select(await this.#cache.load(src, engine, builtIn), includes, proxy);
+    current.checker?.recheck(isFailing);
+    this.#logProblems();
+    return current.template;
+  }
+
+  /** Makes the user's template of an earlier run the current version, until {@link load} finds another. */
+  async restore(base: CompiledTemplate): Promise<CompiledTemplate> {
+    const { proxy } = this.#target;
+    if (proxy === undefined) return base;
+    await this.#installed.inspect(proxy);
+    const includes = await this.#store.refresh(false);
+    this.#source = { ...BUILT_IN, isBuiltIn: false };
+    return this.#select(base, includes, proxy).template;
+  }
+
+  #select(base: CompiledTemplate, includes: Includes, proxy: ProxyOptions): BoundVersion {
     const features = detectFeatures(this.#source, base);
     const countsFile = this.#files.chooseCountsFile(proxy, features.countsRequests);
     if (base !== this.#current?.base || includes !== this.#current.includes || countsFile !== this.countsFile) {
-      const version = { base, features, includes, countsFile, checker: this.#createChecker(includes) };
+      // The earlier version, which is the fallback, needs the verdicts too.
+      const checker = includes === this.#current?.includes ? this.#current.checker : this.#createChecker(includes);
+      const version = { base, features, includes, countsFile, checker };
       this.#current = { ...version, template: this.#bind(version, proxy) };
       this.#announce(version, proxy);
     }
-    this.#current.checker?.recheck(isFailing);
-    this.#logProblems();
-    return this.#current.template;
+    return this.#current;
   }
 
   /** Called after a render that had all its inputs. */

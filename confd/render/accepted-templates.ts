@@ -1,36 +1,74 @@
 /**
  * Tracks the last template version that produced accepted output for each target, so that updates continue while the
- * latest version is broken. Survives resource and settings changes, but not a process restart.
+ * latest version is broken. The state directory has a copy, so an edit is judged in the same way after a restart.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { join } from 'node:path';
+import { isObject, isString } from '../../model/json.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
+import { TemplateSources } from '../templates/template-sources.ts';
+import type { RendererOptions } from './renderer-options.ts';
+import { SavedRecords } from './saved-records.ts';
+import type { RejectedEdit } from './service-typo.ts';
 
 /**
  * Returns the settings that determine which keys a template sees. With different keys, an old version could render an
  * empty list.
  */
-function pickKeySettings({ prefix, scopes, forEach }: TemplateResource): unknown {
-  return { prefix, scopes, forEach };
+function formatKeySettings({ prefix, scopes, forEach }: TemplateResource): string {
+  return JSON.stringify({ prefix, scopes, forEach });
 }
 
+/** Keyed by target path. Survives a reload of the settings, even without a usable state directory. */
+export type AcceptedVersions = Map<string, { readonly keySettings: string; readonly template: CompiledTemplate }>;
+
+type Options = Pick<RendererOptions, 'confDir' | 'stateDir' | 'log' | 'noop' | 'onOutput' | 'accepted'>;
+
 export class AcceptedTemplates {
-  /** Keyed by target path. */
-  readonly #entries = new Map<string, { readonly resource: TemplateResource; readonly template: CompiledTemplate }>();
+  readonly records: SavedRecords;
+  readonly #entries: AcceptedVersions;
+
+  constructor({ confDir, stateDir = confDir && join(confDir, '.state'), log, noop, onOutput, accepted }: Options) {
+    // `--stdout` shows the template as it is, and has no file to protect.
+    this.records = new SavedRecords({ stateDir: onOutput ? undefined : stateDir, isReadOnly: noop ?? false, log });
+    this.#entries = accepted ?? new Map();
+  }
 
   keep(resource: TemplateResource, template: CompiledTemplate): void {
-    this.#entries.set(resource.dest, { resource, template });
+    if (this.find(resource) === template) return;
+    const keySettings = formatKeySettings(resource);
+    this.#entries.set(resource.dest, { keySettings, template });
+    // A built-in template has no sources. Its copy would keep an earlier version of Roster in use.
+    this.records.write('template', resource.dest, template.sources && { keySettings, sources: template.sources });
   }
 
   find(resource: TemplateResource): CompiledTemplate | undefined {
     const entry = this.#entries.get(resource.dest);
-    return entry !== undefined && isDeepStrictEqual(pickKeySettings(entry.resource), pickKeySettings(resource))
-      ? entry.template
+    return entry?.keySettings === formatKeySettings(resource) ? entry.template : undefined;
+  }
+
+  /** Reads the version that an earlier run has accepted. */
+  async readSaved(resource: TemplateResource): Promise<TemplateSources | undefined> {
+    const { keySettings, sources } = await this.records.read('template', resource.dest);
+    return keySettings === formatKeySettings(resource) && isObject(sources)
+      ? TemplateSources.parse(sources)
       : undefined;
   }
 
-  /** Drops every target that is not in `dests`. */
-  retain(dests: ReadonlySet<string>): void {
-    for (const dest of this.#entries.keys()) if (!dests.has(dest)) this.#entries.delete(dest);
+  async readRejectedEdit({ dest }: TemplateResource): Promise<RejectedEdit | undefined> {
+    const { edit, dropped, added } = await this.records.read('typo', dest);
+    return isString(edit) && isString(dropped) && isString(added)
+      ? { edit, dropped, added, hidesNames: false }
+      : undefined;
+  }
+
+  /** Drops every target that is not in `dests`. With `keepsSaved`, the copies stay, for a resource that may return. */
+  retain(dests: ReadonlySet<string>, keepsSaved: boolean): void {
+    for (const dest of this.#entries.keys()) {
+      if (dests.has(dest)) continue;
+      this.#entries.delete(dest);
+      if (!keepsSaved) this.records.remove(dest);
+    }
+    void this.records.flush();
   }
 }

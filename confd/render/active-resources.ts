@@ -44,13 +44,15 @@ export class ActiveResources {
   /** The IDs of the resources whose edit waits for the end of a turn. */
   #deferredEdits: ReadonlySet<string> = new Set();
 
-  constructor(options: Pick<RendererOptions, 'confDir' | 'log' | 'children' | 'accepted'>) {
+  constructor(
+    options: Pick<RendererOptions, 'confDir' | 'stateDir' | 'log' | 'noop' | 'onOutput' | 'children' | 'accepted'>,
+  ) {
     this.#log = options.log;
     this.children = options.children ?? new SupervisedChildren();
     this.#ownsChildren = options.children === undefined;
     this.#templateDir = resolveTemplateDir(options.confDir);
     this.#templates = new TemplateCache(this.#templateDir);
-    this.#accepted = options.accepted ?? new AcceptedTemplates();
+    this.#accepted = new AcceptedTemplates(options);
   }
 
   /** In the order in which they were added. */
@@ -131,7 +133,7 @@ export class ActiveResources {
     this.children.startNewAfter(Promise.all(this.#pendingCloses));
     const used = this.sets.flatMap((set) => set.resource.templates);
     this.#templates.retain(new Set(used.map(({ src }) => src)));
-    this.#accepted.retain(new Set(used.map(({ dest }) => dest)));
+    this.#accepted.retain(new Set(used.map(({ dest }) => dest)), keepsChildren);
   }
 
   #trackClose(closed: Promise<void>): void {
@@ -208,6 +210,7 @@ export class ActiveResources {
 
   async close(): Promise<void> {
     await Promise.all([...[...this.#groups.values()].map((group) => group.close(true)), ...this.#pendingCloses]);
+    await this.#accepted.records.flush();
     if (this.#ownsChildren) await this.children.stopOrphans();
   }
 }

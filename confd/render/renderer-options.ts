@@ -9,7 +9,7 @@ import type { SupervisedChildren } from '../reload/supervised-children.ts';
 import type { ProxyFlag } from '../resources/conf-directory.ts';
 import type { TemplateFlag } from '../resources/template-flag.ts';
 import type { ServiceOrigin } from '../services/service-catalog.ts';
-import type { AcceptedTemplates } from './accepted-templates.ts';
+import type { AcceptedVersions } from './accepted-templates.ts';
 import type { RolloutStore } from './pacing.ts';
 import type { ReloadTiming } from './reload-group.ts';
 
@@ -20,7 +20,7 @@ export interface RendererOptions {
   templates?: readonly TemplateFlag[];
   /** The resource of `--proxy`, which takes the place of `conf.d/`. */
   proxy?: ProxyFlag | undefined;
-  /** Keeps the last good versions of a proxy's include files. */
+  /** Keeps the last good versions of a proxy's include files and, with `CONFDIR/.state` as the default, of templates. */
   stateDir?: string;
   log: Logger;
   prefix?: string;
@@ -47,7 +47,7 @@ export interface RendererOptions {
    */
   children?: SupervisedChildren;
   /** Template versions accepted by an earlier renderer in this process. */
-  accepted?: AcceptedTemplates;
+  accepted?: AcceptedVersions;
   /** Fires when the process is asked to stop. An in-flight reload then logs that shutdown is waiting for it. */
   stopping?: AbortSignal;
   /** Receives the state of all templates whenever it may have changed. */

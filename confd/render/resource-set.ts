@@ -291,6 +291,7 @@ export class ResourceSet {
 
   /** Loads the templates. Returns false if any is unusable. Never rejects. */
   async load(): Promise<boolean> {
+    await Promise.all(this.#targets.map((targets) => targets.restore()));
     const hasAccepted = this.#targets.every((targets) => targets.hasAcceptedVersion);
     return (await Promise.all(this.#targets.map((targets) => targets.load(hasAccepted)))).every(Boolean);
   }

@@ -16,7 +16,7 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ServiceLists } from './applied-services.ts';
 import { DecryptingRender } from './decrypting-render.ts';
 import { FailureState } from './failure-state.ts';
-import { describeServiceTypo, findServiceTypo, type ServiceTypo } from './service-typo.ts';
+import { describeServiceTypo, findServiceTypo, type RejectedEdit } from './service-typo.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 /** Wraps a broken template's error to note that the last accepted version is still in use. */
@@ -48,8 +48,7 @@ export class TemplateRun {
   /** Set if the last render failed with the newest version; `template` is undefined if its file is invalid. */
   #latestTemplateFailure: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
   #lastRender: DecryptingRender | undefined;
-  /** Remembered, so that an outage of the replaced service does not admit the typo. */
-  #typo: ServiceTypo | undefined;
+  #typo: RejectedEdit | undefined;
 
   /** With `for_each`, `item` is this file's key as the template sees it. */
   constructor(
@@ -69,6 +68,17 @@ export class TemplateRun {
   /** The last template version whose output was accepted. */
   get accepted(): CompiledTemplate | undefined {
     return this.#acceptedTemplate;
+  }
+
+  /** Set while the latest version is rejected because of a misspelled service. */
+  get typo(): RejectedEdit | undefined {
+    return this.#typo;
+  }
+
+  /** Continues from an earlier run. Must precede the first render. */
+  restore(accepted: CompiledTemplate | undefined, typo: RejectedEdit | undefined): void {
+    this.#acceptedTemplate ??= accepted;
+    if (!this.#settings.allowEmptyServices) this.#typo = typo;
   }
 
   accept(template: CompiledTemplate): void {
@@ -184,12 +194,12 @@ export class TemplateRun {
     }
     if (template !== this.#latestTemplate) {
       this.#latestTemplate = template;
-      this.#typo = undefined;
+      if (this.#typo !== undefined && this.#typo.edit !== template.sources?.digest) this.#typo = undefined;
       this.#now = new Date();
     }
     try {
       const rendered = this.#run(template, this.#lastRender);
-      if (rendered !== undefined) this.#rejectServiceTypo(tree);
+      if (rendered !== undefined) this.#rejectServiceTypo(template, tree);
       // A check or reload failure is cleared only by the next check or reload.
       if (rendered !== undefined && this.fallbackFailure?.stage === 'render') this.#fallbackFailure.clear();
       return rendered;
@@ -232,14 +242,15 @@ export class TemplateRun {
     this.#fallbackFailure.clear();
   }
 
-  #rejectServiceTypo(tree: KeyTree): void {
+  #rejectServiceTypo({ sources }: CompiledTemplate, tree: KeyTree): void {
     const { services } = this.#lastRender!;
     const edited = services.queries;
     if (this.#typo === undefined || edited.get(this.#typo.added) !== false) {
       const isSuspect = !this.#settings.allowEmptyServices && [...edited.values()].includes(false);
-      this.#typo = isSuspect && this.renderAccepted(tree) ? findServiceTypo(services.queries, edited) : undefined;
+      const typo = isSuspect && this.renderAccepted(tree) ? findServiceTypo(services.queries, edited) : undefined;
+      this.#typo = typo && { ...typo, edit: sources?.digest, hidesNames: this.hasSecretReads };
     }
-    if (this.#typo !== undefined) throw new GuardError(describeServiceTypo(this.#typo, this.hasSecretReads));
+    if (this.#typo !== undefined) throw new GuardError(describeServiceTypo(this.#typo));
   }
 
   #createRender(tree: KeyTree): DecryptingRender {

@@ -22,6 +22,7 @@ import type { AcceptedTemplates } from './accepted-templates.ts';
 import { withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
 import { RenderUnit } from './render-unit.ts';
+import type { RejectedEdit } from './service-typo.ts';
 import { createFallbackError } from './template-run.ts';
 import type { KeyReader, KeyReaderIndex, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
 
@@ -54,6 +55,9 @@ export class TemplateTargets implements KeyReader {
   #forEachReads: RenderReads | undefined;
   #isListingStale = false;
   #isExpanded = false;
+  #isRestored = false;
+  /** The edit that was last rejected, possibly by an earlier run. */
+  #savedTypo: RejectedEdit | undefined;
   #warnedEmpty = false;
   #warnedEncrypted = false;
   #scopeWarningTemplate: CompiledTemplate | Error | undefined;
@@ -214,6 +218,22 @@ export class TemplateTargets implements KeyReader {
     for (const unit of this.#units.values()) index.delete(unit);
   }
 
+  /** Continues from the version that an earlier run has accepted. Must precede the first {@link load}. Never rejects. */
+  async restore(): Promise<void> {
+    if (this.#isRestored) return;
+    this.#isRestored = true;
+    const [accepted, resource] = [this.#acceptedTemplates, this.resource];
+    const [saved, typo] = await Promise.all([accepted.readSaved(resource), accepted.readRejectedEdit(resource)]);
+    const sources = this.#acceptedVersion === undefined ? saved : this.#acceptedVersion.sources;
+    const base = sources && this.#cache.restore(sources);
+    if (base !== undefined && this.#acceptedVersion === undefined) {
+      const template = await (this.#proxyTemplate?.restore(base).catch(() => undefined) ?? base);
+      if (template !== undefined) accepted.keep(resource, template);
+    }
+    this.#savedTypo = typo;
+    for (const { run } of this.#units.values()) run.restore(this.#acceptedVersion, typo);
+  }
+
   /**
    * Preloads everything that the synchronous render needs. Returns false on failure. If `hasAccepted` is set, an
    * invalid template is not a failure, because the accepted version is used instead. Never rejects.
@@ -344,8 +364,20 @@ export class TemplateTargets implements KeyReader {
     let newest = this.#acceptedVersion;
     for (const { run } of this.#units.values()) if (rank(run.accepted) > rank(newest)) newest = run.accepted;
     if (newest !== undefined) this.#acceptedTemplates.keep(this.resource, newest);
+    this.#saveTypo();
     for (const [name, unit] of this.#units)
       if (unit.isRemoved && unit.isSettled && unit.isInSync) this.#units.delete(name);
+  }
+
+  #saveTypo(): void {
+    if (this.#units.size === 0 || this.#template === undefined) return;
+    this.#savedTypo = this.#units.values().find(({ run }) => run.typo !== undefined)?.run.typo;
+    // These names may be derived from a secret.
+    this.#acceptedTemplates.records.write(
+      'typo',
+      this.resource.dest,
+      this.#savedTypo?.hidesNames ? undefined : this.#savedTypo,
+    );
   }
 
   /** Adds and removes targets to match the names under the path. Returns false if that would exceed a limit. */
@@ -385,10 +417,9 @@ export class TemplateTargets implements KeyReader {
     const resource = { ...this.resource, dest: expandDest(this.resource.dest, name) };
     const item = `${this.resource.forEach}/${name}`;
     const accepted = this.#acceptedVersion;
-    this.#units.set(
-      name,
-      new RenderUnit(this.resourceId, resource, this.#requirements, this.#settings, accepted, item),
-    );
+    const unit = new RenderUnit(this.resourceId, resource, this.#requirements, this.#settings, accepted, item);
+    unit.run.restore(accepted, this.#savedTypo);
+    this.#units.set(name, unit);
   }
 
   fail(stage: 'render' | 'guard' | 'write', error: unknown): void {

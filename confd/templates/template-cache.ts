@@ -11,6 +11,7 @@ import { findIncludedFiles } from './go/include.ts';
 import { findPartialNames, TemplateError } from './handlebars.ts';
 import { appearsToListInstances, listsInstances } from './service-calls.ts';
 import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
+import { TemplateSources } from './template-sources.ts';
 
 /** Maximum number of partials and included files per template, including nested files. */
 export const PARTIALS_MAX = 100;
@@ -18,45 +19,6 @@ const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 const MISSING_FILE_STAMP = 'missing';
 
 const toEntryId = (path: string, engine: EngineSetting | undefined): string => `${engine ?? ''}:${path}`;
-
-/** The content of a template and all of its dependencies. */
-class TemplateSources {
-  readonly main: Buffer;
-  /** Partials of Handlebars templates, by name. */
-  readonly partials = new Map<string, Buffer>();
-  /** Files that Go templates include, by name. */
-  readonly includedFiles = new Map<string, Buffer>();
-
-  constructor(main: Buffer) {
-    this.main = main;
-  }
-
-  listTexts(): string[] {
-    return [this.main, ...this.partials.values(), ...this.includedFiles.values()].map((content) =>
-      bytesToText(content),
-    );
-  }
-
-  equals(other: TemplateSources): boolean {
-    const same = (a: ReadonlyMap<string, Buffer>, b: ReadonlyMap<string, Buffer>) =>
-      a.size === b.size && [...a].every(([name, content]) => b.get(name)?.equals(content));
-    return (
-      this.main.equals(other.main) &&
-      same(this.partials, other.partials) &&
-      same(this.includedFiles, other.includedFiles)
-    );
-  }
-
-  /** Returns the name of a file that has become empty since an earlier version, or '' for the template itself. */
-  findEmptiedFile(earlier: TemplateSources): string | undefined {
-    if (this.main.length === 0 && earlier.main.length > 0) return '';
-    for (const [name, content] of [...this.partials, ...this.includedFiles]) {
-      const before = earlier.partials.get(name) ?? earlier.includedFiles.get(name);
-      if (content.length === 0 && before !== undefined && before.length > 0) return name;
-    }
-    return undefined;
-  }
-}
 
 interface CachedTemplate {
   path: string;
@@ -79,6 +41,13 @@ async function readTemplateFile(path: string): Promise<Buffer> {
 async function readStamp(path: string): Promise<string> {
   const found = await statFile(path).catch(() => undefined);
   return found === undefined ? MISSING_FILE_STAMP : `${found.mtimeMs}:${found.size}:${found.ino}`;
+}
+
+function compileSources(sources: TemplateSources, isBuiltIn: boolean): CompiledTemplate {
+  const { path, engine, main, partials, includedFiles } = sources;
+  const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
+  const template = compileTemplate(path, main, engine, texts, includedFiles);
+  return isBuiltIn ? template : { ...template, sources };
 }
 
 export class TemplateCache {
@@ -108,7 +77,11 @@ export class TemplateCache {
     if (cached !== undefined) await waitUntilSettled(path);
     const stamps = new Map([[path, await readStamp(path)]]);
     this.#failedLoadStamps.set(path, stamps);
-    const contents = new TemplateSources(text === undefined ? await readTemplateFile(path) : Buffer.from(text));
+    const contents = new TemplateSources(
+      path,
+      text === undefined ? engine : 'go',
+      text === undefined ? await readTemplateFile(path) : Buffer.from(text),
+    );
     await this.#readDependencies(path, contents, stamps, engine);
     const emptied = cached && contents.findEmptiedFile(cached.contents);
     if (emptied !== undefined) {
@@ -116,17 +89,32 @@ export class TemplateCache {
       throw new TemplateError(`${file}: the file is now empty; if this is intentional, add a blank line to it`);
     }
     this.#latestVersions.set(path, contents);
-    const { main, partials, includedFiles } = contents;
-    const texts = Object.fromEntries([...partials].map(([name, content]) => [name, bytesToText(content)] as const));
     // A concurrent load may have compiled the same version, and a second object would count as another edit.
     const latest = this.#entries.get(id);
-    const template = latest?.contents.equals(contents)
-      ? latest.template
-      : compileTemplate(path, main, text === undefined ? engine : 'go', texts, includedFiles);
+    const template = latest?.contents.equals(contents) ? latest.template : compileSources(contents, text !== undefined);
     this.#entries.set(id, { path, text, stamps, contents, template });
     this.#latestVersions.set(path, template);
     this.#failedLoadStamps.delete(path);
     return template;
+  }
+
+  /**
+   * Compiles a version from an earlier run, with which the first {@link load} then compares the file. Returns undefined
+   * if that version is no longer valid.
+   */
+  restore(contents: TemplateSources): CompiledTemplate | undefined {
+    const { path, engine } = contents;
+    const id = toEntryId(path, engine);
+    const cached = this.#entries.get(id);
+    if (cached?.contents.equals(contents)) return cached.template;
+    try {
+      const template = compileSources(contents, false);
+      if (cached === undefined)
+        this.#entries.set(id, { path, text: undefined, stamps: new Map([[path, '']]), contents, template });
+      return template;
+    } catch {
+      return undefined;
+    }
   }
 
   /** Returns the result of the last successful {@link load}. */

@@ -17,9 +17,12 @@ import {
 import { GoTemplate } from './go/template.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';
 import type { RenderInputs } from './render-inputs.ts';
+import type { TemplateSources } from './template-sources.ts';
 
 export interface CompiledTemplate {
   readonly engine: Engine;
+  /** Set if the template was read from files. */
+  readonly sources?: TemplateSources;
   /** Set if the file is valid in both languages but renders differently. */
   readonly warning: string | undefined;
   /** Covers partials and included files too. Computed on the first call, because few templates need it. */

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { AcceptedTemplates } from '../../../confd/render/accepted-templates.ts';
+import type { AcceptedVersions } from '../../../confd/render/accepted-templates.ts';
 import type { Logger } from '../../../lib/log/log.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
@@ -316,7 +316,7 @@ describe('a template that breaks', () => {
     await fixture.put({ '/up/a': '1', '/down/a': '9' });
     await write('main', LIST_TEMPLATE);
     await defineResource();
-    const accepted = new AcceptedTemplates();
+    const accepted: AcceptedVersions = new Map();
     const first = fixture.start({ accepted });
     await expect.poll(() => readServers()).toEqual(['server 1;']);
     await rename(join(fixture.directory, 'templates/main'), join(fixture.directory, 'templates/moved'));
