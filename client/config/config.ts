@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
-import { RangeRequest } from '../../core/wire/messages.ts';
+import { RangeRequest, type ResponseOp } from '../../core/wire/messages.ts';
 import { sleep, withChildSignal } from '../../lib/async/wait.ts';
 import { belongsToLayer, mergeLayers } from '../../model/config/layers.ts';
 import { type ConfigTree, toPlainObject } from '../../model/config/tree.ts';
@@ -23,6 +23,7 @@ import type { KeyCalls } from '../kv/key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { type RangeList, readAndConfirm, toLists, waitForChange } from '../mirror/mirror.ts';
+import { rejectEncryptedUse } from './encrypted-use.ts';
 import type { FallbackRelease, ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { validate, validateDecrypted } from './validation.ts';
@@ -53,8 +54,10 @@ export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
   instance?: string;
   /** Labels for selecting canary instances other than by name, such as `{ zone: 'a' }`. */
   labels?: Readonly<Record<string, string>>;
-  /** Key file for encrypted values; see `rosterctl config encrypt`. Without it, those values stay encrypted. */
+  /** Key file for encrypted values; see `rosterctl config encrypt`. Without it, using such a value is an error. */
   secretKeyFile?: string;
+  /** Passes encrypted values on unchanged if there is no key file, for an application that decrypts them itself. */
+  allowEncrypted?: boolean;
 }
 
 const checkConfigOptions = createOptionNameCheck<ConfigOptions<unknown>>({
@@ -66,6 +69,7 @@ const checkConfigOptions = createOptionNameCheck<ConfigOptions<unknown>>({
   instance: 'data',
   labels: 'data',
   secretKeyFile: 'call',
+  allowEncrypted: 'call',
 });
 
 /** The outcome of one configuration read. */
@@ -97,6 +101,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   readonly #schemaPrefixes: readonly string[];
   readonly #schema: StandardSchema<T> | undefined;
   readonly #secretKeyFile: string | undefined;
+  readonly #allowsEncrypted: boolean;
   readonly #service: string | undefined;
   #hasReportedReads = false;
   /** The most recently read keys. */
@@ -104,8 +109,9 @@ export class Config<T = ConfigTree> extends Live<T> {
   /** The rejected drift and its fallback. Cleared when the keys change. */
   #drift: { readonly layers: Snapshot['layers']; readonly reason: Error; readonly stable: FallbackRelease } | undefined;
   readonly #instance: CanaryCandidate | undefined;
-  /** Undefined if no instance name was given, or if the user lacks permission to read releases. */
+  /** Undefined if the user lacks permission to read releases. Without an instance name, also until a layer is empty. */
   #releases: ReleaseSubscription | undefined;
+  #hasSubscribed = false;
   /** Re-evaluates the latest keys without rereading them. */
   #reevaluate: (() => Promise<void>) | undefined;
   #evaluation: Promise<unknown> = Promise.resolve();
@@ -140,11 +146,13 @@ export class Config<T = ConfigTree> extends Live<T> {
     this.#prefixes = directories;
     this.#schema = options.schema;
     this.#secretKeyFile = options.secretKeyFile;
+    this.#allowsEncrypted = options.allowEncrypted === true;
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
     await this.#reportReads(signal);
-    this.#releases = await this.#subscribeToReleases();
+    this.#hasSubscribed = false;
+    if (this.#instance !== undefined) await this.#subscribeToReleases();
     try {
       while (!signal.aborted) {
         const read = await readAndConfirm(this.mirrorOptions(signal), () => this.#read(signal));
@@ -216,7 +224,7 @@ export class Config<T = ConfigTree> extends Live<T> {
 
   /** Whether the last value is kept if a released prefix loses all its keys. */
   protected get keepsDeletedPrefixes(): boolean {
-    return false;
+    return true;
   }
 
   /** Resolves once the read that produced the current value has been evaluated. */
@@ -260,7 +268,8 @@ export class Config<T = ConfigTree> extends Live<T> {
     }
     const { stable, reason } = this.#drift ?? {};
     if (stable !== undefined) releases?.recordFallback(stable.runs);
-    const isValid = await this.received(stable?.state ?? snapshot, () => this.#startFromFallback(snapshot, signal));
+    const fallback = this.#instance && (() => this.#startFromFallback(snapshot, signal));
+    const isValid = await this.received(stable?.state ?? snapshot, fallback);
     this.#recordEvaluation(
       { keys: snapshot, isCurrent: isValid && stable === undefined, canaries: [] },
       rejection,
@@ -291,28 +300,35 @@ export class Config<T = ConfigTree> extends Live<T> {
     }
   }
 
-  async #subscribeToReleases(): Promise<ReleaseSubscription | undefined> {
-    if (this.#instance === undefined) return undefined;
+  async #subscribeToReleases(): Promise<void> {
+    this.#hasSubscribed = true;
     // Imported lazily, since most applications do not need it.
     const { ReleaseSubscription } = await import('./release-subscription.ts');
-    const instance = { ...this.#instance, instances: this.registeredIds, restartsAtOnce: this.restartsAtOnce };
-    return new ReleaseSubscription(this.#client, this.#prefixes, instance, this.#service);
+    const instance = this.#instance && {
+      ...this.#instance,
+      instances: this.registeredIds,
+      restartsAtOnce: this.restartsAtOnce,
+    };
+    this.#releases = new ReleaseSubscription(this.#client, this.#prefixes, instance, this.#service);
   }
 
   protected async interpret(snapshot: Snapshot): Promise<T> {
     const layers = snapshot.layers.slice(0, this.#prefixes.length);
     const decrypted = await this.#decrypt(layers);
-    if (this.#schema === undefined) {
-      const tree = mergeLayers(decrypted ?? layers);
+    const build = async (values: Snapshot['layers']): Promise<T> => {
+      if (this.#schema !== undefined)
+        return decrypted === undefined
+          ? validate(this.#schema, values)
+          : validateDecrypted(this.#schema, values, layers);
+      const tree = mergeLayers(values);
       if (this.#schemaPrefixes.length > 0) {
         const { applyTypes } = await import('../../lib/formats/schema/typing.ts');
         Array.from(applyTypes(tree, snapshot.layers.slice(layers.length), KEY_SYNTAX));
       }
       return toPlainObject(tree) as T;
-    }
-    return decrypted === undefined
-      ? validate(this.#schema, layers)
-      : validateDecrypted(this.#schema, decrypted, layers);
+    };
+    if (!this.#allowsEncrypted) await rejectEncryptedUse(decrypted ?? layers, build);
+    return build(decrypted ?? layers);
   }
 
   /**
@@ -364,6 +380,13 @@ export class Config<T = ConfigTree> extends Live<T> {
         .map(([key, value]) => [key.slice(prefix.length), decodeText(value)] as const);
       return { prefix, values: Object.fromEntries(pairs) };
     });
+    // Only the releases show whether an empty layer was deleted, and they must be read at the same revision.
+    const isEmpty = ({ response_range }: ResponseOp): boolean => response_range!.kvs.length === 0;
+    const mayBeDeleted = this.keepsDeletedPrefixes && responses.slice(0, this.#prefixes.length).some(isEmpty);
+    if (mayBeDeleted && !this.#hasSubscribed && prefixes.length <= RELEASED_LAYERS_MAX) {
+      await this.#subscribeToReleases();
+      return this.#read(signal);
+    }
     const lists = toLists(
       success.map(({ request_range }) => request_range),
       response,
@@ -381,7 +404,8 @@ export class Config<T = ConfigTree> extends Live<T> {
     const { length } = releases.ranges();
     if (await releases.dropDeniedLayers(signal)) return releases.ranges().length < length;
     const prefixes = this.#prefixes.map((prefix) => CONFIGURATIONS_PREFIX + prefix).join(', ');
-    process.emitWarning(`cannot read releases for this configuration: ${message}: ${prefixes}`, 'RosterWarning');
+    if (this.#instance !== undefined)
+      process.emitWarning(`cannot read releases for this configuration: ${message}: ${prefixes}`, 'RosterWarning');
     void releases.close();
     this.#releases = undefined;
     return true;

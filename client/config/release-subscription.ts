@@ -46,8 +46,8 @@ export interface FallbackRelease {
 export class ReleaseSubscription {
   readonly #client: KeyCalls;
   readonly #prefixes: readonly string[];
-  readonly #instance: CanaryCandidate;
-  readonly #reporter: ReleaseReporter;
+  readonly #instance: CanaryCandidate | undefined;
+  readonly #reporter: ReleaseReporter | undefined;
   readonly #skippedKeys = new SkippedKeys((first) =>
     warnAboutSkippedKeys({ ...first, key: byteStringToUtf8(first.key) }),
   );
@@ -61,7 +61,13 @@ export class ReleaseSubscription {
   #lastWarning: string | undefined;
   #fallbackRuns: FallbackRelease['runs'] | undefined;
 
-  constructor(client: KeyCalls, prefixes: readonly string[], instance: ReportingInstance, service: string | undefined) {
+  /** Without an `instance`, this reports nothing and joins no canary. */
+  constructor(
+    client: KeyCalls,
+    prefixes: readonly string[],
+    instance: ReportingInstance | undefined,
+    service: string | undefined,
+  ) {
     this.#service = service;
     this.#ranges = prefixes.map((prefix) => ({
       ...createDefaultMessage(RangeRequest),
@@ -70,7 +76,7 @@ export class ReleaseSubscription {
     this.#client = client;
     this.#prefixes = prefixes;
     this.#instance = instance;
-    this.#reporter = ReleaseReporter.open(client, instance);
+    this.#reporter = instance && ReleaseReporter.open(client, instance);
   }
 
   /** The ranges that hold the release records. They must be read at the same revision as the values. */
@@ -213,11 +219,11 @@ export class ReleaseSubscription {
   }
 
   report(prefix: string, outcome: Outcome): void {
-    this.#reporter.update(prefix, outcome, this.#service);
+    this.#reporter?.update(prefix, outcome, this.#service);
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#reporter.close();
+    this.#closed ??= this.#reporter?.close() ?? Promise.resolve();
     return this.#closed;
   }
 

@@ -36,13 +36,16 @@ export class CommandConfig extends Config<Environment> {
   onEvaluation: () => void = () => {};
   /** Called after the first failure that `start` retries. */
   onWaiting: (reason: Error) => void = () => {};
+  readonly #isSubscriber: boolean;
   #isRejectingDrift = false;
   #isPatient = false;
   #lastStartError: Error | undefined;
 
   constructor(client: KeyCalls, settings: CommandConfigSettings, options: ConfigOptions<Environment>) {
-    super(client, settings.prefixes, options);
+    // `buildEnvironment` rejects encrypted values, and names the variable and the flags.
+    super(client, settings.prefixes, { ...options, allowEncrypted: true });
     this.settings = settings;
+    this.#isSubscriber = options.instance !== undefined;
   }
 
   override async start(): Promise<this> {
@@ -116,7 +119,7 @@ export class CommandConfig extends Config<Environment> {
   }
 
   protected override get keepsDeletedPrefixes(): boolean {
-    return !this.settings.allowDeletedPrefix && !this.settings.allowEmpty;
+    return this.#isSubscriber && !this.settings.allowDeletedPrefix && !this.settings.allowEmpty;
   }
 
   protected override isWorthSaving(): boolean {

@@ -17,8 +17,9 @@ export interface Assignment {
   readonly canary: number | undefined;
 }
 
-export function assignRelease(state: ReleaseState, instance: CanaryCandidate): Assignment {
-  const isSelected = state.kind === 'canary' && isCanary(state.canary, state.prefix, instance);
+export function assignRelease(state: ReleaseState, instance: CanaryCandidate | undefined): Assignment {
+  const isSelected =
+    state.kind === 'canary' && instance !== undefined && isCanary(state.canary, state.prefix, instance);
   return { stable: getStableRelease(state), canary: isSelected ? state.canary.release : undefined };
 }
 

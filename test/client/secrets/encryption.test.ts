@@ -269,7 +269,27 @@ describe('client.config with a key file', () => {
     config.close();
     await expect.poll(() => readFile(snapshot, 'utf8').catch(() => '')).toContain('sealed(');
     expect(await readFile(snapshot, 'utf8')).not.toContain('p4ss');
-    expect((await client.config('/config/web/')).value).toEqual({ password: expect.stringMatching(/^sealed\(/) });
+    const raw = await client.config('/config/web/', { allowEncrypted: true });
+    expect(raw.value).toEqual({ password: expect.stringMatching(/^sealed\(/) });
+  });
+
+  it('rejects an encrypted value without a key file, unless the schema ignores it', async () => {
+    const prefix = '/config/keyless/';
+    await client.put(`${prefix}pool`, '1');
+    await client.put(`${prefix}password`, 'plain');
+    using running = await client.config(prefix);
+    const problem = new Promise<Error>((resolve) => running.once('problem', resolve));
+    const sealed = (await runSealCommand('p4ss')).stdout.trimEnd();
+    await client.put(`${prefix}password`, sealed);
+    const reason = `cannot decrypt ${prefix}password`;
+    expect([(await problem).message, running.value]).toEqual([
+      expect.stringContaining(reason),
+      { pool: '1', password: 'plain' },
+    ]);
+    for (const password of [z.string(), z.string().transform(btoa).optional(), z.url()])
+      await expect(client.config(prefix, { schema: z.object({ password }) })).rejects.toThrow(reason);
+    using other = await client.config(prefix, { schema: z.object({ pool: z.string() }) });
+    expect([other.value, await client.get(`${prefix}password`)]).toEqual([{ pool: '1' }, sealed]);
   });
 
   const createFailingSchema = (issue: (secret: string) => { message: string; path?: string[] }) =>
