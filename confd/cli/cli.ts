@@ -379,6 +379,7 @@ function createRenderer(
     syncOnly: settings.syncOnly,
     keepStageFile: settings.keepStageFile,
     allowEmptyServices: settings.allowEmptyServices,
+    allowEncrypted: settings.allowEncrypted,
     keyFile,
     services: backends.services,
     rolloutStore: backends.store && !settings.onetime ? { client: backends.store, node: settings.nodeName } : undefined,

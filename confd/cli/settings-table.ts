@@ -172,6 +172,10 @@ const OUTAGE_PROTECTION_SETTINGS = {
     ...toggle('apply a template edit that replaces a service with one that has no instances'),
     key: 'allow_empty_services',
   },
+  'allow-encrypted': {
+    ...toggle('without a key, write encrypted values as they are, for a service that decrypts them'),
+    key: 'allow_encrypted',
+  },
 };
 
 const KEY_SOURCE_SETTINGS = {

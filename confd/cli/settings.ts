@@ -119,6 +119,7 @@ export interface Settings {
   holdProbes: boolean;
   allowDeletedPrefix: boolean;
   allowEmptyServices: boolean;
+  allowEncrypted: boolean;
   /** Whether to fall back to members that are not among the endpoints. */
   learnMembers: boolean;
   logLevel: LogLevel;
@@ -396,6 +397,7 @@ export async function readSettings(argv: readonly string[], environment: Environ
     holdProbes: !values['no-hold-probes'],
     allowDeletedPrefix: values['allow-deleted-prefix'],
     allowEmptyServices: values['allow-empty-services'],
+    allowEncrypted: values['allow-encrypted'],
     learnMembers: !values['no-learn-members'],
     logLevel: values['log-level'],
     logFormat: values['log-format'],

@@ -6,14 +6,15 @@
 import { bytesToText } from '../../lib/text/byte-text.ts';
 import { compileGlob, type Glob } from '../../lib/text/glob.ts';
 import { basePath, compareText, sortText } from '../../lib/text/go-path.ts';
+import { containsCiphertext } from '../../model/config/encrypted-value.ts';
 import type { InferredScopes } from './inferred-scopes.ts';
 import { hasStoredKey, type KeyNode, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
 export interface TemplatePair {
   key: string;
-  /** Arbitrary bytes, encoded by byte-text.ts. */
-  value: string;
+  /** Arbitrary bytes, encoded by byte-text.ts. An encrypted value is decrypted when it is accessed, which can throw. */
+  readonly value: string;
 }
 
 /** A recorded glob. It is matched against keys under `directory`, with `prefix` removed. */
@@ -38,7 +39,10 @@ export class ReadError extends Error {
   override name = 'ReadError';
 }
 
-/** Transforms the value of a full key before a template receives it. */
+/** `node` must have a value. */
+const readStoredText = ({ value }: KeyNode): string => (typeof value === 'string' ? value : bytesToText(value!));
+
+/** Decrypts the value of a full key before a template receives it. */
 type ValueTransform = (key: string, value: string) => string;
 
 export class TrackingReader {
@@ -122,8 +126,7 @@ export class TrackingReader {
     if (start === undefined) return [];
     const pairs: TemplatePair[] = [];
     const add = (node: KeyNode) => {
-      if (this.#isReadable(node.path) && this.#hasValue(node))
-        pairs.push({ key: this.#stripPrefix(node.path), value: this.#readText(node) });
+      if (this.#isReadable(node.path) && this.#hasValue(node)) pairs.push(this.#toPair(node));
     };
     if (glob.segments === undefined) {
       for (const path of this.#tree.keysUnder(directory)) {
@@ -200,9 +203,20 @@ export class TrackingReader {
     return node?.value !== undefined && (this.#includesHeld || !node.isHeld);
   }
 
+  #toPair(node: KeyNode): TemplatePair {
+    const [key, text] = [this.#stripPrefix(node.path), readStoredText(node)];
+    if (!containsCiphertext(text)) return { key, value: text };
+    const read = (): string => this.#readText(node);
+    return {
+      key,
+      get value() {
+        return read();
+      },
+    };
+  }
+
   #readText(node: KeyNode): string {
-    // Callers pass only nodes with a value.
-    const text = typeof node.value === 'string' ? node.value : bytesToText(node.value!);
+    const text = readStoredText(node);
     return this.#transform?.(node.path, text) ?? text;
   }
 

@@ -10,7 +10,7 @@ import { toErrorMessage } from '../../lib/log/log.ts';
 import { containsCiphertext } from '../../model/config/encrypted-value.ts';
 import type { InferredScopes } from '../keys/inferred-scopes.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
-import { type RenderReads, TrackingReader } from '../keys/reader.ts';
+import { ReadError, type RenderReads, TrackingReader } from '../keys/reader.ts';
 import { listReadableScopes, type TemplateResource } from '../resources/template-resource.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
 import { ServiceReader } from '../services/service-reader.ts';
@@ -24,6 +24,8 @@ import { describeOutOfScopeReads } from './outside-keys.ts';
 const REDACTED_OUTPUT = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
 const SECRET_PATH_WARNING =
   'the template reads a path that is not listed in "keys"; the path is hidden because it may contain a secret';
+const UNDECRYPTED_REASON =
+  'the value is encrypted; provide its key with --secret-key-file, or use --allow-encrypted if the service decrypts it';
 
 export class DecryptingRender {
   readonly services: ServiceReader;
@@ -31,11 +33,12 @@ export class DecryptingRender {
   readonly #resource: TemplateResource;
   readonly #tree: KeyTree;
   readonly #keys: SecretKeys | undefined;
+  readonly #allowsEncrypted: boolean;
   readonly #item: string | undefined;
   readonly #reader: TrackingReader;
   /** Reader for the second run. Undefined until a secret has been decrypted. */
   #ciphertextReader: TrackingReader | undefined;
-  #encryptedKey: string | undefined;
+  #readsEncrypted = false;
   /** Why the current run could not decrypt a value. */
   #decryptError: Error | undefined;
 
@@ -44,13 +47,14 @@ export class DecryptingRender {
     resource: TemplateResource,
     tree: KeyTree,
     catalog: ServiceCatalog | undefined,
-    keys: SecretKeys | undefined,
+    { keys, allowsEncrypted }: { keys: SecretKeys | undefined; allowsEncrypted: boolean },
     item: string | undefined,
     inferred: InferredScopes | undefined,
   ) {
     this.#resource = resource;
     this.#tree = tree;
     this.#keys = keys;
+    this.#allowsEncrypted = allowsEncrypted;
     this.#item = item;
     this.#reader = new TrackingReader(tree, resource.prefix, listReadableScopes(resource), (key, value) =>
       this.#decrypt(key, value),
@@ -73,11 +77,6 @@ export class DecryptingRender {
     return (['keys', 'names', 'globs'] as const).some((kind) =>
       [...this.reads[kind].keys()].some((path) => !sealed[kind].has(path)),
     );
-  }
-
-  /** The first key read that has an encrypted value. */
-  get sealedKey(): string | undefined {
-    return this.#encryptedKey;
   }
 
   /** Warning about reads that returned nothing because the resource does not request those keys. */
@@ -105,7 +104,7 @@ export class DecryptingRender {
     return {
       content,
       sealed: sealed instanceof Error ? REDACTED_OUTPUT : sealed,
-      readsSealed: this.#encryptedKey !== undefined,
+      readsSealed: this.#readsEncrypted,
       outside: this.outside,
     };
   }
@@ -130,7 +129,7 @@ export class DecryptingRender {
 
   #decrypt(key: string, value: string): string {
     if (!containsCiphertext(value)) return value;
-    this.#encryptedKey ??= key;
+    this.#readsEncrypted = true;
     try {
       const onDecrypted = () => {
         this.#ciphertextReader ??= new TrackingReader(
@@ -139,9 +138,11 @@ export class DecryptingRender {
           listReadableScopes(this.#resource),
         ).withHeld(this.#resource.holds);
       };
-      return this.#keys?.decrypt(value, onDecrypted) ?? value;
+      const text = this.#keys?.decrypt(value, onDecrypted) ?? value;
+      if (this.#allowsEncrypted || !containsCiphertext(text)) return text;
+      throw new Error(UNDECRYPTED_REASON);
     } catch (error) {
-      this.#decryptError = new Error(`${key}: ${toErrorMessage(error)}`);
+      this.#decryptError = new ReadError(`${key}: ${toErrorMessage(error)}`);
       throw this.#decryptError;
     }
   }

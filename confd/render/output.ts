@@ -1,7 +1,16 @@
 /** The result of rendering one target. */
 import { createHash } from 'node:crypto';
+import type { FileContent } from '../targets/target-file.ts';
+import type { CompiledTemplate } from '../templates/template-engine.ts';
+import type { ServiceLists } from './applied-services.ts';
 import type { KeyChanges } from './changed-keys.ts';
-import type { RenderResult } from './template-run.ts';
+
+export interface RenderResult extends FileContent {
+  readonly template: CompiledTemplate;
+  readonly services: ServiceLists | undefined;
+  /** The value of `datetime`. */
+  readonly now: Date;
+}
 
 /** If it has no content, the file must be removed. */
 export interface Output extends Partial<RenderResult>, KeyChanges {

@@ -8,8 +8,8 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { type ServiceLists, withUnapplied } from './applied-services.ts';
 import { ChangedKeys } from './changed-keys.ts';
 import { FailureState } from './failure-state.ts';
-import { type Files, hashContent, NO_FILE, type Output } from './output.ts';
-import { type RenderResult, TemplateRun } from './template-run.ts';
+import { type Files, hashContent, NO_FILE, type Output, type RenderResult } from './output.ts';
+import { TemplateRun } from './template-run.ts';
 import type { KeyReader, UnitRequirements, UnitSettings, UnitStatus } from './unit-types.ts';
 
 /**
@@ -110,6 +110,11 @@ export class RenderUnit implements KeyReader {
   /** Whether the service has loaded the latest output. */
   get isInSync(): boolean {
     return !this.isPending && this.#written !== undefined && this.#written.version === this.#output?.version;
+  }
+
+  /** The output on disk, once the service has loaded it. */
+  get loaded(): Output | undefined {
+    return this.isPending ? undefined : this.#written;
   }
 
   get isConfirmed(): boolean {

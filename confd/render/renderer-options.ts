@@ -32,7 +32,9 @@ export interface RendererOptions {
   keepStageFile?: boolean;
   /** Applies a template edit even if it replaces a service with one that has no instances. */
   allowEmptyServices?: boolean;
-  /** Decrypts encrypted values. If unset, templates receive the ciphertext. */
+  /** Gives templates the ciphertext of values for which there is no key file. */
+  allowEncrypted?: boolean;
+  /** Decrypts encrypted values. */
   keyFile?: SecretKeyFile | undefined;
   /** The store that backs `service` and `services`. Defaults to the key origin if that is a client. */
   services?: ServiceOrigin | undefined;

@@ -376,6 +376,8 @@ export class Renderer {
       keyFile: this.#options.keyFile,
       stateDir: this.#options.stateDir,
       allowEmptyServices: this.#options.allowEmptyServices ?? false,
+      // `--stdout` shows encrypted values even with their key.
+      allowEncrypted: this.#options.allowEncrypted === true || onOutput !== undefined,
       catalog: this.#catalog,
       appliedServices: this.#appliedServices,
       get hasSecrets() {

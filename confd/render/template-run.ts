@@ -16,17 +16,14 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ServiceLists } from './applied-services.ts';
 import { DecryptingRender } from './decrypting-render.ts';
 import { FailureState } from './failure-state.ts';
+import { hashContent, type RenderResult } from './output.ts';
+import type { RenderTime } from './render-time.ts';
 import { describeServiceTypo, findServiceTypo, type RejectedEdit } from './service-typo.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 /** Wraps a broken template's error to note that the last accepted version is still in use. */
 export function createFallbackError(error: unknown): Error {
   return new Error(`${toErrorMessage(error)}; still using the last working version`, { cause: error });
-}
-
-export interface RenderResult extends FileContent {
-  readonly template: CompiledTemplate;
-  readonly services: ServiceLists | undefined;
 }
 
 export class TemplateRun {
@@ -44,6 +41,8 @@ export class TemplateRun {
    * the same output.
    */
   #now = new Date();
+  /** The time in the file that an earlier run has left. It applies if it reproduces that file. */
+  #savedTime: RenderTime | undefined;
   #latestTemplate: CompiledTemplate | undefined;
   /** Set if the last render failed with the newest version; `template` is undefined if its file is invalid. */
   #latestTemplateFailure: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
@@ -81,7 +80,12 @@ export class TemplateRun {
     if (!this.#settings.allowEmptyServices) this.#typo = typo;
   }
 
+  restoreTime(saved: RenderTime | undefined): void {
+    this.#savedTime = saved;
+  }
+
   accept(template: CompiledTemplate): void {
+    this.#savedTime = undefined;
     this.#acceptedTemplate = template;
     if (template === this.#latestTemplate) this.#fallbackFailure.clear();
   }
@@ -160,11 +164,6 @@ export class TemplateRun {
   /** Whether {@link reads} must not be shown. */
   get hasSecretReads(): boolean {
     return this.#lastRender?.hasSecretReads ?? false;
-  }
-
-  /** A key with an encrypted value that the last render read. */
-  get sealedKey(): string | undefined {
-    return this.#lastRender?.sealedKey;
   }
 
   /**
@@ -254,18 +253,34 @@ export class TemplateRun {
   }
 
   #createRender(tree: KeyTree): DecryptingRender {
-    const { catalog, keyFile } = this.#settings;
+    const { catalog, keyFile, allowEncrypted: allowsEncrypted } = this.#settings;
     this.inferred?.beginRender();
-    return new DecryptingRender(this.#resource, tree, catalog, keyFile?.keys, this.#item, this.inferred);
+    return new DecryptingRender(
+      this.#resource,
+      tree,
+      catalog,
+      { keys: keyFile?.keys, allowsEncrypted },
+      this.#item,
+      this.inferred,
+    );
+  }
+
+  #reproduceSaved(template: CompiledTemplate, render: DecryptingRender): FileContent | undefined {
+    if (this.#savedTime === undefined) return undefined;
+    const { now, version } = this.#savedTime;
+    const result = render.run(template, this.#names, now);
+    if (hashContent(result.content) !== version) return undefined;
+    this.#now = now;
+    return result;
   }
 
   #run(template: CompiledTemplate, render: DecryptingRender): RenderResult | undefined {
     this.#settings.hooks.onRun?.(this.#resource.dest);
     try {
-      const content = render.run(template, this.#names, this.#now);
+      const content = this.#reproduceSaved(template, render) ?? render.run(template, this.#names, this.#now);
       if (this.lacksNames) return undefined;
       this.inferred?.recordSuccess();
-      return { ...content, template, services: this.captureServices() };
+      return { ...content, template, services: this.captureServices(), now: this.#now };
     } catch (error) {
       const { outside } = this;
       throw outside === undefined ? error : new Error(`${toErrorMessage(error)}; ${outside}`, { cause: error });

@@ -21,6 +21,7 @@ import type { CountSource } from '../traffic/counts.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import { withUnapplied } from './applied-services.ts';
 import { FailureState } from './failure-state.ts';
+import { readRenderTime, saveRenderTime, usesTime } from './render-time.ts';
 import { RenderUnit } from './render-unit.ts';
 import type { RejectedEdit } from './service-typo.ts';
 import { createFallbackError } from './template-run.ts';
@@ -56,10 +57,10 @@ export class TemplateTargets implements KeyReader {
   #isListingStale = false;
   #isExpanded = false;
   #isRestored = false;
+  #areTimesRestored = false;
   /** The edit that was last rejected, possibly by an earlier run. */
   #savedTypo: RejectedEdit | undefined;
   #warnedEmpty = false;
-  #warnedEncrypted = false;
   #scopeWarningTemplate: CompiledTemplate | Error | undefined;
 
   constructor(
@@ -252,6 +253,7 @@ export class TemplateTargets implements KeyReader {
         this.#savedFileNames = new Set(await readFileList(dest));
         for (const name of this.#savedFileNames) this.#addUnit(name);
       }
+      await this.#restoreTimes(template);
       if (template instanceof Error) {
         if (!hasAccepted) throw template;
         this.#fallbackFailure.fail('render', createFallbackError(template));
@@ -287,7 +289,6 @@ export class TemplateTargets implements KeyReader {
       unit.render(template, tree, revision);
       if (run.reads !== undefined) index.set(unit, run.reads);
       this.#warnOutOfScopeReads(run.outside);
-      this.#warnEncrypted(run.sealedKey);
       if (!run.usesRoutes || this.lacksChecks) continue;
       this.#logRefusals();
       if (!run.lacksNames && !run.isBroken) this.#proxyTemplate?.noteCompleteRender();
@@ -316,16 +317,6 @@ export class TemplateTargets implements KeyReader {
     if (outside === undefined || this.#scopeWarningTemplate === this.#template) return;
     this.#scopeWarningTemplate = this.#template;
     this.#settings.log.warn({ file: this.resource.file }, outside);
-  }
-
-  /** Warns once that the target receives ciphertext, which is correct only if its service has the decryption key. */
-  #warnEncrypted(key: string | undefined): void {
-    if (key === undefined || this.#warnedEncrypted || this.#settings.keyFile !== undefined) return;
-    this.#warnedEncrypted = true;
-    this.#settings.log.warn(
-      { file: this.resource.file },
-      `${key} is left encrypted; set --secret-key-file to decrypt it`,
-    );
   }
 
   /**
@@ -365,8 +356,18 @@ export class TemplateTargets implements KeyReader {
     for (const { run } of this.#units.values()) if (rank(run.accepted) > rank(newest)) newest = run.accepted;
     if (newest !== undefined) this.#acceptedTemplates.keep(this.resource, newest);
     this.#saveTypo();
-    for (const [name, unit] of this.#units)
+    for (const [name, unit] of this.#units) {
+      saveRenderTime(this.#acceptedTemplates.records, unit.resource.dest, unit.loaded);
       if (unit.isRemoved && unit.isSettled && unit.isInSync) this.#units.delete(name);
+    }
+  }
+
+  async #restoreTimes(latest: CompiledTemplate | Error): Promise<void> {
+    if (this.#areTimesRestored) return;
+    this.#areTimesRestored = true;
+    if (!usesTime(this.#acceptedVersion) && (latest instanceof Error || !usesTime(latest))) return;
+    for (const { run, resource } of this.#units.values())
+      run.restoreTime(await readRenderTime(this.#acceptedTemplates.records, resource.dest));
   }
 
   #saveTypo(): void {

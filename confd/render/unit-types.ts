@@ -24,6 +24,7 @@ export interface UnitSettings extends FileSettings {
   /** Undefined unless the renderer publishes what it applies. */
   appliedServices: AppliedServices | undefined;
   allowEmptyServices: boolean;
+  allowEncrypted: boolean;
   hooks: RendererHooks;
   stateDir?: string | undefined;
   /** If set, receives each target's content, and nothing is compared, written or run. */

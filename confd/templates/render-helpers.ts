@@ -43,8 +43,9 @@ function readKeys<T>(name: string, run: (keys: TrackingReader) => T): T {
   return result;
 }
 
-export function toPairRecord({ key, value }: TemplatePair): object {
-  return Object.assign(createBareRecord([]), { key, value });
+export function toPairRecord(pair: TemplatePair): object {
+  // Copying the descriptors leaves an encrypted value unread.
+  return Object.defineProperties(createBareRecord([]), Object.getOwnPropertyDescriptors(pair));
 }
 
 function getv(key: unknown, ...fallback: unknown[]): string {

@@ -3,8 +3,9 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
 import { GoList, GoMap, GoStruct, type GoValue } from '../../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
+import { type FieldReaders, LazyFields } from './lazy-fields.ts';
 import type { RenderContext, RenderFunction } from './render-context.ts';
-import { missingKeyError, readValue } from './store-functions.ts';
+import { hasValue, missingKeyError, readValue } from './store-functions.ts';
 
 /** Returns '' for the root, or `/a/b`. */
 function toPath(key: GoValue, context: RenderContext): ByteString {
@@ -24,27 +25,35 @@ function isLocalDatacenter(name: string, { services }: RenderContext): boolean {
   }
 }
 
-const createConsulKeyPair = (path: GoValue, key: ByteString, value: GoValue): GoStruct =>
-  new GoStruct('*dependency.KeyPair', new Map(Object.entries({ Path: path, Key: key, Value: value })));
+/** A template that lists only the keys needs no value decrypted. */
+const PAIR_FIELDS: FieldReaders<{ path: GoValue; key: ByteString; read: () => GoValue }> = {
+  Path: ({ path }) => path,
+  Key: ({ key }) => key,
+  Value: ({ read }) => read(),
+};
+
+const createConsulKeyPair = (path: GoValue, key: ByteString, read: () => GoValue): GoStruct =>
+  new GoStruct('*dependency.KeyPair', new LazyFields({ path, key, read }, PAIR_FIELDS));
 
 function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext): GoList {
   const root = toPath(prefix, context);
-  const found: [ByteString, ByteString][] = [];
+  const found: ByteString[] = [];
   const directories = prefix === '' ? [] : [root];
   for (const directory of directories) {
     const names = context.keys.list(byteStringToText(directory), false);
     context.budget.spend(names.length + 1);
     for (const name of names) {
       const path = `${directory}/${textToByteString(name)}`;
-      const value = readValue(path, context);
-      if (value !== undefined) found.push([path, value]);
+      if (hasValue(path, context)) found.push(path);
       if (isRecursive) directories.push(path);
     }
   }
-  found.sort(([a], [b]) => (a < b ? -1 : 1));
+  found.sort();
   return new GoList(
     '[]interface {}',
-    found.map(([path, value]) => createConsulKeyPair(path.slice(1), path.slice(root.length + 1), value)),
+    found.map((path) =>
+      createConsulKeyPair(path.slice(1), path.slice(root.length + 1), () => readValue(path, context)),
+    ),
   );
 }
 
@@ -98,7 +107,10 @@ function byKey([pairs]: readonly GoValue[], context: RenderContext): GoMap {
   for (const [[top = '', ...rest], fields] of splitPairs(pairs, context)) {
     const key = rest.join('/');
     if (key !== '')
-      getOrCreateChild(root, top).set(key, createConsulKeyPair(fields.get('Path'), key, fields.get('Value')));
+      getOrCreateChild(root, top).set(
+        key,
+        createConsulKeyPair(fields.get('Path'), key, () => fields.get('Value')),
+      );
   }
   return new GoMap(root);
 }
@@ -120,7 +132,7 @@ export const consulKeyFunctions: Readonly<Record<string, RenderFunction>> = {
   },
   keyExists: {
     parameters: ['string'],
-    run: ([key], context) => readValue(toPath(key, context), context) !== undefined,
+    run: ([key], context) => hasValue(toPath(key, context), context),
   },
   tree: defineList(true, true),
   safeLs: defineList(false, false),

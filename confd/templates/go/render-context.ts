@@ -10,6 +10,7 @@ import type { TemplateData } from './template-data.ts';
 export interface TemplateKeys {
   /** Number of keys and directories visited so far. Used to meter the cost of calls. */
   readonly visitedCount: number;
+  exists(key: string): boolean;
   value(key: string): string | undefined;
   glob(pattern: string): readonly { key: string; value: string }[];
   /** Returns the names under a path. With `self`, also includes the path's own name if it is a key. */

@@ -1,10 +1,12 @@
 /** confd's key-reading functions. They match confd's behavior in edge cases too. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
-import { createKvPair, GoList } from '../../../lib/go-template/values.ts';
+import { createKvPair, GoList, GoStruct } from '../../../lib/go-template/values.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { BadPatternError } from '../../../lib/text/glob.ts';
 import { basePath, cleanPath } from '../../../lib/text/go-path.ts';
+import type { TemplatePair } from '../../keys/reader.ts';
+import { type FieldReaders, LazyFields } from './lazy-fields.ts';
 import type { RenderContext, RenderFunction, TemplateKeys } from './render-context.ts';
 
 /** Returns the value of a key. Keys are absolute, so a name without a leading slash has no value. */
@@ -15,11 +17,20 @@ export function readValue(key: ByteString, { keys, budget }: RenderContext): Byt
   return value === undefined ? undefined : textToByteString(value);
 }
 
+export const hasValue = (key: ByteString, { keys }: RenderContext): boolean =>
+  key.startsWith('/') && keys.exists(byteStringToText(key));
+
+/** A template that lists only the keys needs no value decrypted. */
+const PAIR_FIELDS: FieldReaders<TemplatePair> = {
+  Key: ({ key }) => textToByteString(key),
+  Value: ({ value }) => textToByteString(value),
+};
+
 export function missingKeyError(key: ByteString): GoCallError {
   return new GoCallError(`key does not exist: ${byteStringToText(key)}`);
 }
 
-function globPairs(pattern: ByteString, { keys, budget }: RenderContext): { key: ByteString; value: ByteString }[] {
+function globPairs(pattern: ByteString, { keys, budget }: RenderContext): readonly TemplatePair[] {
   let found: ReturnType<TemplateKeys['glob']>;
   const visitedBefore = keys.visitedCount;
   try {
@@ -28,7 +39,7 @@ function globPairs(pattern: ByteString, { keys, budget }: RenderContext): { key:
     throw error instanceof BadPatternError ? new GoCallError(error.message) : error;
   }
   budget.spend(keys.visitedCount - visitedBefore);
-  return found.map(({ key, value }) => ({ key: textToByteString(key), value: textToByteString(value) }));
+  return found;
 }
 
 function toNameList(list: readonly string[], { budget }: RenderContext): GoList {
@@ -57,7 +68,7 @@ function listDirectories(path: ByteString, context: RenderContext): GoList {
 export const storeFunctions: Readonly<Record<string, RenderFunction>> = {
   exists: {
     parameters: ['string'],
-    run: ([key], context) => readValue(key as ByteString, context) !== undefined,
+    run: ([key], context) => hasValue(key as ByteString, context),
   },
   get: {
     parameters: ['string'],
@@ -81,7 +92,9 @@ export const storeFunctions: Readonly<Record<string, RenderFunction>> = {
     run: ([pattern], context) =>
       new GoList(
         'memkv.KVPairs',
-        globPairs(pattern as ByteString, context).map(({ key, value }) => createKvPair(key, value)),
+        globPairs(pattern as ByteString, context).map(
+          (pair) => new GoStruct('memkv.KVPair', new LazyFields(pair, PAIR_FIELDS)),
+        ),
       ),
   },
   getvs: {
@@ -90,7 +103,7 @@ export const storeFunctions: Readonly<Record<string, RenderFunction>> = {
       new GoList(
         '[]string',
         globPairs(pattern as ByteString, context)
-          .map(({ value }) => value)
+          .map(({ value }) => textToByteString(value))
           .sort(),
       ),
   },

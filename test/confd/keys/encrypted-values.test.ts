@@ -124,7 +124,7 @@ describe('a renderer with encrypted values', () => {
     expect(await onetime('--noop')).toEqual({ code: 0, printed: '' });
     const next = encrypt(`${SECRET}2`);
     await fixture.put({ '/app/password': next });
-    for (const extraArgs of [[], ['--secret-key-file=']]) {
+    for (const extraArgs of [[], ['--secret-key-file=', '--allow-encrypted']]) {
       expect((await onetime('--noop', ...extraArgs)).printed).toContain(` [db]\n-(hidden)\n+password=${next}\n`);
     }
     await define('[db]\n');
@@ -246,16 +246,43 @@ describe('a renderer with encrypted values', () => {
     await expect.poll(status).toMatchObject({ code: 0 });
   });
 
-  it('fails to start if the key file is missing, and warns if none is configured', async () => {
+  it('fails to start if the key file is missing, and writes ciphertext only on request', async () => {
     await define(PASSWORD_TEMPLATE);
     await rm(keyFile());
     const printed = expect.stringContaining('team.key: no such file');
     expect(await onetime()).toEqual({ code: 2, printed });
     expect(await confd('--check-config')).toEqual({ code: 1, printed });
     expect(await fixture.listFiles()).toEqual([]);
-    await onetime('--secret-key-file=');
+    expect([(await onetime('--secret-key-file=')).code, fixture.read('x')]).toEqual([1, undefined]);
+    await onetime('--secret-key-file=', '--allow-encrypted');
     expect(fixture.read('x')).toBe(ENCRYPTED_SECRET);
-    expect(transcript).toContain('/app/password is left encrypted');
+  });
+
+  it('keeps the file and reports it if a value becomes encrypted and there is no key file', async () => {
+    await fixture.put({ '/app/password': 'plain' });
+    await define(PASSWORD_TEMPLATE);
+    watching = confd('--watch', '--secret-key-file=').then(({ code }) => code);
+    await expect.poll(() => fixture.read('x')).toBe('plain');
+    await fixture.put({ '/app/password': ENCRYPTED_SECRET });
+    await expect.poll(readError).toContain('/app/password: the value is encrypted');
+    expect(fixture.read('x')).toBe('plain');
+  });
+
+  it.each([
+    ['go', '{{range gets "/app/*"}}{{.Key}}{{end}} {{exists "/app/password"}}', '/app/password true'],
+    ['go', '{{range gets "/app/*"}}{{.Value}}{{end}}', undefined],
+    ['go', '{{toJson (gets "/app/*")}}', undefined],
+    ['go', '{{getvs "/app/*"}}', undefined],
+    ['go', '{{if eq (getv "/app/password") "on"}}on{{end}}', undefined],
+    ['go', '{{range tree "app"}}{{.Key}}{{end}} {{keyExists "app/password"}}', 'password true'],
+    ['go', '{{range tree "app"}}{{.Value}}{{end}}', undefined],
+    ['handlebars', '{{#each (gets "/app/*")}}{{key}}{{/each}}', '/app/password'],
+    ['handlebars', '{{#each (gets "/app/*")}}{{value}}{{/each}}', undefined],
+  ])('without the key, renders %s %s only if it reads no encrypted value', async (engine, template, expected) => {
+    await define(template, `engine = "${engine}"`);
+    await writeKeys(K2);
+    for (const flags of [['--secret-key-file='], []])
+      expect([(await onetime(...flags)).code, fixture.read('x')]).toEqual([expected === undefined ? 1 : 0, expected]);
   });
 
   it('runs a canary release that contains a secret, and rejects one that it cannot decrypt', async () => {
