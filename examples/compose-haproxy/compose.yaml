@@ -17,7 +17,7 @@ services:
   # Uses the Docker socket to signal HAProxy when a change needs a reload.
   renderer:
     image: roster
-    command: [confd, --watch, --node=store:2379, --state-dir=/var/lib/roster, --publish=state]
+    command: [confd, --watch, --node=store:2379, --state-dir=/var/lib/roster]
     user: "0:0"
     volumes:
       - ./confd:/etc/confd:ro

@@ -11,7 +11,7 @@ for name in web-1 web-2; do
 done
 
 # The renderer starts nginx once the file exists, and reloads it after each change.
-start renderer roster confd --watch --node "$ETCDCTL_ENDPOINTS" --confdir "$example/confd" --state-dir state --publish state
+start renderer roster confd --watch --node "$ETCDCTL_ENDPOINTS" --confdir "$example/confd" --state-dir state
 # Retried, because --rendered fails at once until the renderer has started.
 wait_for rosterctl service wait web --healthy 2 --rendered --timeout 10s
 

@@ -3,7 +3,7 @@ import { startEmbedded } from '../support/embedded.ts';
 import { followPage, formatWaitLoop } from './pages.ts';
 
 const PUBLISHING_RENDERER = `echo '{{getv "/app/pool" "10"}}' > app.tmpl
-roster confd --template app.tmpl:app.conf --state-dir state --publish state &
+roster confd --template app.tmpl:app.conf --state-dir state &
 ${formatWaitLoop('rosterctl get --prefix /_roster/renderers/ | grep \'"state":"ok"\'')}`;
 
 describe('the confd migration page', () => {
@@ -34,7 +34,7 @@ describe('the renderer manual', () => {
           'rosterctl failing': {
             before: 'set +e',
             after: 'set -e',
-            expectedOutput: /^\S+\/app\.conf on \S+ since \S+\n {2}check: grep .*: exit status 1\n$/,
+            expectedOutput: /^\S+\/app\.conf on \S+ since \S+\n {2}check: exit status 1; see the renderer's log\n$/,
           },
           'rosterctl put /app/pool 30': { until: { 'rosterctl put': 'grep 30 app.conf' } },
         },

@@ -34,7 +34,7 @@ Examples:
       'rosterctl certificate import --secret-key-file /etc/roster/lb.key'`;
 
 const LIST_HELP = `
-Shows what the renderers that run with --publish report, including certificates
+Shows what the renderers report to the store, including certificates
 from --certificate-dir and Caddy. SERVED BY counts the load balancers of the
 group whose renderer has seen the certificate in a handshake with its proxy.
 STATUS is the worst on any of them: expired, missing or not issued, not served,

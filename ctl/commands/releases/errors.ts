@@ -60,7 +60,7 @@ function describeError({ prefix, problem }: ReleaseError): ErrorDescription {
     case 'no-subscribers':
       return {
         message: `no instances are subscribed to ${name}: nothing was published`,
-        hint: 'to subscribe an instance, use client.config(PREFIX, { instance: NAME }) or roster confd --publish state',
+        hint: 'to subscribe an instance, use client.config(PREFIX, { instance: NAME }) or roster confd --watch (on etcd, with --publish)',
       };
     case 'no-match':
       return {

@@ -54,7 +54,7 @@ export async function explainService(
     ...(service.total === 0 ? [describeMissingService(service)] : []),
     '',
     ...(files.length === 0 && wasRead(view, PUBLISHED_PREFIX)
-      ? ['No renderer reports this service. Renderers report with --publish.']
+      ? ['No renderer reports this service. On etcd, renderers need --publish.']
       : files.map(describeFile)),
   ];
   for (const line of lines) printText(context, line);

@@ -27,7 +27,7 @@ export function addRouteCommand(program: Command, context: Context): void {
     .description('Lists routes with their services and status')
     .addHelpText(
       'after',
-      "\nA route is active only if a renderer that runs with --publish confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. The status also shows whether the host's\ncertificate is pending or has a problem. Exits with code 0 whatever the status.\n\nExample:\n  $ rosterctl route list shop",
+      "\nA route is active only if a renderer's report confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. The status also shows whether the host's\ncertificate is pending or has a problem. Exits with code 0 whatever the status.\n\nExample:\n  $ rosterctl route list shop",
     )
     .action((service: string | undefined) => showRoutes(context, service));
   route

@@ -51,7 +51,7 @@ export const HOST: FunctionGroup = {
       parameters: '',
       returns: 'time',
       description: `Returns the local time of the latest change to a key that the template read, so the output is
-        stable between changes. In Go, the result has [methods](#time-methods). Handlebars returns a string and
+        stable between changes and across restarts. In Go, the result has [methods](#time-methods). Handlebars returns a string and
         accepts a Go time layout, such as \`"2006-01-02 15:04"\`.`,
       example: inEach('{{datetime.Format "Jan 2006"}}', '{{datetime "Jan 2006"}}', 'Mar 2025'),
     },
