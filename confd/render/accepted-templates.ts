@@ -3,11 +3,12 @@
  * latest version is broken. The state directory has a copy, so an edit is judged in the same way after a restart.
  */
 import { join } from 'node:path';
-import { isObject, isString } from '../../model/json.ts';
+import type { Logger } from '../../lib/log/log.ts';
+import { isObject, isRecordOf, isString } from '../../model/json.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
+import type { EngineSetting } from '../templates/engine-choice.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { TemplateSources } from '../templates/template-sources.ts';
-import type { RendererOptions } from './renderer-options.ts';
 import { SavedRecords } from './saved-records.ts';
 import type { RejectedEdit } from './service-typo.ts';
 
@@ -22,7 +23,35 @@ function formatKeySettings({ prefix, scopes, forEach }: TemplateResource): strin
 /** Keyed by target path. Survives a reload of the settings, even without a usable state directory. */
 export type AcceptedVersions = Map<string, { readonly keySettings: string; readonly template: CompiledTemplate }>;
 
-type Options = Pick<RendererOptions, 'confDir' | 'stateDir' | 'log' | 'noop' | 'onOutput' | 'accepted'>;
+/** See renderer-options.ts. */
+interface Options {
+  readonly confDir: string | undefined;
+  readonly stateDir?: string;
+  readonly log: Logger;
+  readonly noop?: boolean;
+  readonly onOutput?: unknown;
+  readonly accepted?: AcceptedVersions;
+}
+
+/** Reverses `TemplateSources.toJSON`. Returns undefined for anything else. */
+function parseSources({
+  path,
+  engine,
+  main,
+  partials,
+  includedFiles,
+}: Record<string, unknown>): TemplateSources | undefined {
+  if (!isString(path) || !isString(main) || ![partials, includedFiles].every((files) => isRecordOf(files, isString)))
+    return undefined;
+  const sources = new TemplateSources(path, engine as EngineSetting | undefined, Buffer.from(main, 'latin1'));
+  const addFiles = (files: Map<string, Buffer>, saved: unknown): void => {
+    for (const [name, text] of Object.entries(saved as Record<string, string>))
+      files.set(name, Buffer.from(text, 'latin1'));
+  };
+  addFiles(sources.partials, partials);
+  addFiles(sources.includedFiles, includedFiles);
+  return sources;
+}
 
 export class AcceptedTemplates {
   readonly records: SavedRecords;
@@ -50,9 +79,7 @@ export class AcceptedTemplates {
   /** Reads the version that an earlier run has accepted. */
   async readSaved(resource: TemplateResource): Promise<TemplateSources | undefined> {
     const { keySettings, sources } = await this.records.read('template', resource.dest);
-    return keySettings === formatKeySettings(resource) && isObject(sources)
-      ? TemplateSources.parse(sources)
-      : undefined;
+    return keySettings === formatKeySettings(resource) && isObject(sources) ? parseSources(sources) : undefined;
   }
 
   async readRejectedEdit({ dest }: TemplateResource): Promise<RejectedEdit | undefined> {

@@ -10,7 +10,7 @@ import { parseObjectOrEmpty } from '../../model/json.ts';
 const KINDS = ['template', 'typo', 'time'] as const;
 type RecordKind = (typeof KINDS)[number];
 
-export interface RecordOptions {
+interface SavedRecordOptions {
   /** If undefined, nothing is read or saved. */
   readonly stateDir: string | undefined;
   readonly isReadOnly: boolean;
@@ -18,14 +18,14 @@ export interface RecordOptions {
 }
 
 export class SavedRecords {
-  readonly #options: RecordOptions;
+  readonly #options: SavedRecordOptions;
   /** By path: the latest text, or '' for no file. Limited by the number of targets. */
   readonly #texts = new Map<string, string>();
   readonly #unsaved = new Set<string>();
   #writes = Promise.resolve();
   #hasWarned = false;
 
-  constructor(options: RecordOptions) {
+  constructor(options: SavedRecordOptions) {
     this.#options = options;
   }
 

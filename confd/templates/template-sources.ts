@@ -1,7 +1,6 @@
 /** Everything that one version of a template is compiled from, and its saved form. */
 import { createHash } from 'node:crypto';
 import { bytesToText } from '../../lib/text/byte-text.ts';
-import { isRecordOf, isString } from '../../model/json.ts';
 import type { EngineSetting } from './engine-choice.ts';
 
 /** Latin-1 preserves every byte. */
@@ -21,19 +20,6 @@ export class TemplateSources {
     this.path = path;
     this.engine = engine;
     this.main = main;
-  }
-
-  /** Reverses {@link toJSON}. Returns undefined for anything else. */
-  static parse({ path, engine, main, partials, includedFiles }: Record<string, unknown>): TemplateSources | undefined {
-    if (!isString(path) || !isString(main) || ![partials, includedFiles].every((each) => isRecordOf(each, isString)))
-      return undefined;
-    const sources = new TemplateSources(path, engine as EngineSetting | undefined, Buffer.from(main, 'latin1'));
-    for (const [saved, files] of [
-      [partials, sources.partials],
-      [includedFiles, sources.includedFiles],
-    ] as [Record<string, string>, Map<string, Buffer>][])
-      for (const [name, text] of Object.entries(saved)) files.set(name, Buffer.from(text, 'latin1'));
-    return sources;
   }
 
   toJSON(): object {

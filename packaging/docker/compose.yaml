@@ -59,6 +59,7 @@ services:
     command: [confd, --watch]
     environment:
       CONFD_NODE: *store
+      CONFD_STATE_DIR: /var/lib/roster/.state
     volumes:
       - ./confd:/etc/confd:ro
       - rendered:/var/lib/roster

@@ -39,7 +39,6 @@ export interface WaitFlags {
   canary?: string;
 }
 
-/** `--require-confirmed` names the default. */
 export function addWaitFlags(command: Command): Command {
   const promotes = command.options.some(({ long }) => long === '--promote-after');
   const waitingFlags = promotes ? '--wait or --promote-after' : '--wait';
@@ -47,7 +46,12 @@ export function addWaitFlags(command: Command): Command {
     .option('--wait', 'wait until every instance runs the new values; exit with code 1 if the rollout fails')
     .addOption(createTimeoutOption('with --wait: how long to wait (default: 1h)'))
     .option('--allow-unconfirmed', `with ${waitingFlags}: accept a reload that was sent but not confirmed`)
-    .addOption(new Option('--require-confirmed').conflicts('allowUnconfirmed').hideHelp())
+    .addOption(
+      new Option(
+        '--require-confirmed',
+        'with --wait: fail if a reload is not confirmed, which is the default',
+      ).conflicts('allowUnconfirmed'),
+    )
     .hook('preAction', () => {
       const { wait, timeout, requireConfirmed, allowUnconfirmed, promoteAfter } = command.opts<WaitFlags>();
       if (allowUnconfirmed && !wait && promoteAfter === undefined)

@@ -69,6 +69,15 @@ describe('a rejected template edit after a restart', () => {
     expect(await confd('--check-config')).toMatchObject({ code: 0 });
   });
 
+  it('falls back to the included files that were accepted too', async () => {
+    await fixture.writeTemplate('part', `é ${list('web')}`);
+    await fixture.writeTemplate('x', '{{include "part" .}}');
+    expect([(await confd('--onetime')).code, fixture.read('x')]).toEqual([0, 'é list: a']);
+    await fixture.writeTemplate('part', list('wbe'));
+    await register('web', 'b');
+    expect([(await confd('--onetime')).code, fixture.read('x')]).toEqual([1, 'é list: a b']);
+  });
+
   it('is applied with --allow-empty-services', async () => {
     await fixture.writeTemplate('x', list('wbe'));
     await confd('--onetime');
