@@ -111,7 +111,7 @@ describe('a rollback', () => {
   const defineResource = (extraFields: string) =>
     fixture.writeResource(
       'x',
-      `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\nrollback = true\n${extraFields}`,
+      `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\n${extraFields}`,
     );
 
   it('restores the previous file and does not retry the new content until it changes', async () => {
@@ -144,6 +144,24 @@ describe('a rollback', () => {
       .toMatch(/post-reload probe failed: grep.*; rolled back/);
     expect([fixture.read('x'), fixture.read('service')]).toEqual(['good', 'good']);
     expect(fixture.reloads.map((event) => event.ok)).toEqual([true, false, true]);
+  });
+
+  it("reports a failing probe's own error, although its last attempt is cut short", async () => {
+    await fixture.put({ '/app/a': 'bad' });
+    await fixture.writeTemplate('x', '{{getv "/app/a"}}');
+    const probe = 'test -e OUT/probed && exec sleep 60; touch OUT/probed; echo the reason; exit 3';
+    await defineResource(`reload_cmd = "true"\nprobe_cmd = "${probe}"\nprobe_cmd_timeout = "2s"`);
+    fixture.start();
+    await expect.poll(() => fixture.reloads[0]?.outcome).toMatch(/exit status 3: the reason$/);
+  });
+
+  it('gives a service that is down the new file, and leaves it there after --onetime', async () => {
+    await fixture.put({ '/app/a': 'new' });
+    await fixture.writeTemplate('x', '{{getv "/app/a"}}');
+    await writeFile(fixture.outPath('x'), 'old');
+    await defineResource('reload_pid_file = "OUT/absent.pid"');
+    expect(await fixture.createRenderer().once(new AbortController().signal)).toBe(1);
+    expect(fixture.read('x')).toBe('new');
   });
 
   it('does not restore a leftover file for which no reload is pending', async () => {

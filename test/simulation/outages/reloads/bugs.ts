@@ -42,6 +42,7 @@ const ROWS: readonly Row[] = [
   ['reboot-gets-rejected-file', 'rejected', 'badKeys,reboot', 'confd/targets/rejected', "? 'same' : 'changed'", "? 'changed' : 'changed'"],
   ['keeps-fatal-file', 'rejected', 'badKeys,fragile', MACHINE, 'rollback.failure.isDelivered &&', 'false &&'],
   ['outage-never-rolls-back', 'progress', 'goodKeys,badKeys,failingCommands,shared', MACHINE, '% RETRIES_PER_ROLLBACK === 0', '=== 0'],
+  ['restart-forgets-template', 'progress', 'restartAfterBadEdit', 'confd/render/accepted-templates', '&& isObject(sources)', '&& false'],
   ['no-reload-interval', 'interval', 'goodKeys,min_reload_interval', MACHINE, '&& hasIntervalPassed(state, pending, nowMs)', ''],
   ['reloads-on-reconcile', 'needless', 'goodKeys', TARGET_FILE, '(!current.inSync || current.reloadPending)', 'true'],
   ['restarts-child-twice', 'needless', 'goodKeys,crash,exec_cmd,min_reload_interval', 'confd/reload/supervised-child', 'this.hasRestarted = true;', ''],

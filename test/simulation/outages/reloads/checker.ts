@@ -36,7 +36,7 @@ export class Checker {
   readonly #hosts: readonly Host[];
   readonly #operator: Operator;
   readonly #disk: DiskChecker;
-  /** The files that the running renderer has a good template version for. */
+  /** The files that the renderer has a good template version for. */
   readonly #accepted = new Set<string>();
   readonly #truthfulMs = new Map<ResourceSpec, number>();
   #faultMs = 0;
@@ -71,7 +71,6 @@ export class Checker {
     // Exception: a failed check or write ends a suspicion, and a failed command hides a verdict.
     if (isBroken(host)) service.forgetRejections();
     this.#disk.observe(host.startedMs === undefined || isBroken(host));
-    if (host.startedMs === undefined) this.#accepted.clear();
     if (this.#countBadFiles() > BAD_CHANGES_MAX) this.#crowdedMs = nowMs();
     if (isFaulty(host)) this.#faultMs = nowMs();
     if (this.#hosts.some(isFaulty)) this.#fleetFaultMs = nowMs();
@@ -127,7 +126,7 @@ export class Checker {
   #isBlocked(): boolean {
     const service = this.#service;
     // Exception: without `rollback`, a file with a bad value stays in place and fails every reload. So does the output
-    // of a bad template, once a restart has discarded the last good version.
+    // of a bad template that has no good version.
     const hasBadFile = [...service.disk].some(([file, content]) => {
       const resource = service.findResource(file);
       const [template = '', value = ''] = content.split(' ');
