@@ -201,7 +201,13 @@ export const INITIAL_STATE: GroupState = {
   lastRestoreMs: Number.NEGATIVE_INFINITY,
 };
 
-const NEW_SET = { candidates: undefined, staged: undefined, written: undefined, disk: 'loaded', failedChecks: [] } as const;
+const NEW_SET = {
+  candidates: undefined,
+  staged: undefined,
+  written: undefined,
+  disk: 'loaded',
+  failedChecks: [],
+} as const;
 
 /** The driver must run each new `step` and each new `staged` of the result, and report their outcomes. */
 export function transition(state: GroupState, event: GroupEvent, policy: Policy, nowMs: number): GroupState {
@@ -417,7 +423,8 @@ function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: P
 export const isRejection = (rollback: Rollback, failure: ReloadFailure | undefined): boolean =>
   failure === undefined || (rollback.failure.isDelivered && !failure.isDelivered);
 
-export const listRestored = ({ tried, restored }: Rollback): Candidate[] => tried.filter(({ set }) => restored.has(set));
+export const listRestored = ({ tried, restored }: Rollback): Candidate[] =>
+  tried.filter(({ set }) => restored.has(set));
 
 function finishRestore(state: GroupState, results: readonly SetResult[], policy: Policy, nowMs: number): GroupState {
   const { sets, rollback } = state.step!;

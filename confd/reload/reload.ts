@@ -2,7 +2,13 @@
 
 import { onAbort, sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import { type Command, type CommandResult, describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
+import {
+  type Command,
+  type CommandResult,
+  describeCommandFailure,
+  formatCommand,
+  runCommand,
+} from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
 import type { ReloadVerdict } from './observe/observation.ts';
@@ -63,7 +69,7 @@ async function probe(
   secrecy: RedactionPolicy,
 ): Promise<Error | undefined> {
   const endMs = performance.now() + timeoutMs;
-  for (let reported: CommandResult | undefined; ; ) {
+  for (let reported: CommandResult | undefined; ;) {
     const result = await runCommand(command, reported ? Math.max(1, endMs - performance.now()) : timeoutMs);
     const failure = findFailure();
     if (result.ok || failure !== undefined) return failure;

@@ -60,7 +60,9 @@ export function selectAttempt(queue: SuspectQueue, policy: SuspectPolicy, nowMs:
   if (isWaiting(next)) {
     // An edit would keep its fallback from ever being tried.
     const sets = new Set(next.candidates.map(({ set }) => set));
-    const others = queue.filter(isWaiting).map((batch) => withCandidates(batch, (each) => (sets.has(each.set) ? [] : [each])));
+    const others = queue
+      .filter(isWaiting)
+      .map((batch) => withCandidates(batch, (each) => (sets.has(each.set) ? [] : [each])));
     return [next, ...others];
   }
   return [next.kind === 'sampling' ? { ...next, candidates: [selectSample(next, policy)] } : next];

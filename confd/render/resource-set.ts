@@ -300,7 +300,9 @@ export class ResourceSet {
   async recover(): Promise<SetOffer[]> {
     if (!this.#needsRecovery) return [];
     this.#needsRecovery = false;
-    await Promise.all(this.#sets.map((files) => files.recover(this.pacing !== undefined, this.#host.isServiceStarted())));
+    await Promise.all(
+      this.#sets.map((files) => files.recover(this.pacing !== undefined, this.#host.isServiceStarted())),
+    );
     const unfinished = this.#sets.filter(({ disk }) => disk !== 'loaded');
     return unfinished.map((files) => ({ ...this.#createOffer(files, undefined), disk: files.disk }));
   }

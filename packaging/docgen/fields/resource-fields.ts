@@ -79,7 +79,8 @@ const reload: FieldDescriptions<Omit<typeof SharedSchema.shape, 'check_cmd' | 'c
   rollback: {
     type: 'boolean',
     fallback: '`true`, if there is a reload method',
-    description: 'Restores the previous files after a failed reload, and reloads again. With `false`, a rejected file stays on disk, as it does with confd.',
+    description:
+      'Restores the previous files after a failed reload, and reloads again. With `false`, a rejected file stays on disk, as it does with confd.',
   },
   max_parallel: {
     type: 'integer or percentage',

@@ -99,7 +99,12 @@ class Group {
         if (isOk) this.loaded = new Map(this.#disk);
         else this.failuresMs.push(this.nowMs);
         this.nowMs += this.reloadMs;
-        const failure = { stage: 'reload', message: 'rejected', isHarmful: this.#options.isHarmful, isDelivered } as const;
+        const failure = {
+          stage: 'reload',
+          message: 'rejected',
+          isHarmful: this.#options.isHarmful,
+          isDelivered,
+        } as const;
         return { kind: 'reloaded', failure: isOk ? undefined : failure, isConfirmed: true };
       }
       default: {
@@ -378,9 +383,7 @@ describe('an outage', () => {
     group.loaded = new Map([['a/x', 'bad previous']]);
     group.offer({ 'a/x': 'bad edit' }, 'edit', 'bad value');
     group.wait(60_000);
-    expect(group.failuresMs.filter((atMs) => atMs > 0)).toEqual(
-      [1, 3, 7, 15, 15, 31].map((s) => s * 1_000),
-    );
+    expect(group.failuresMs.filter((atMs) => atMs > 0)).toEqual([1, 3, 7, 15, 15, 31].map((s) => s * 1_000));
     group.offer({ 'a/x': 'bad edit 2' }, 'edit', 'good');
     expect(group.loaded.get('a/x')).toBe('good');
     expect(listStatuses(group.state, POLICY).get('a/x')?.kind).toBe('fallback');

@@ -51,7 +51,9 @@ describe('a service is reloaded', () => {
       await defineResource(`reload_url = "http://127.0.0.1:${port}/-/reload?token=secret"`);
       const renderer = fixture.start();
       const address = `POST http://127.0.0.1:${port}/-/reload?...`;
-      await expect.poll(() => renderer.status()[0]?.error?.message).toBe(`${address}: status 500: not now; the previous files do not work either`);
+      await expect
+        .poll(() => renderer.status()[0]?.error?.message)
+        .toBe(`${address}: status 500: not now; the previous files do not work either`);
       status = 204;
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
       expect(new Set(calls)).toEqual(new Set(['POST /-/reload?token=secret']));

@@ -109,10 +109,7 @@ describe('a group of files', () => {
 describe('a rollback', () => {
   const fixture = new RendererFixture();
   const defineResource = (extraFields: string) =>
-    fixture.writeResource(
-      'x',
-      `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\n${extraFields}`,
-    );
+    fixture.writeResource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\n${extraFields}`);
 
   it('restores the previous file and does not retry the new content until it changes', async () => {
     await fixture.put({ '/app/a': 'good 1' });

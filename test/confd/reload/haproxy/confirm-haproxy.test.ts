@@ -104,7 +104,12 @@ describe('confirm_reload = "haproxy"', () => {
     ['keeps running after reload_cmd fails', "grep -q 'string four' OUT/lb.cfg && "],
   ])('backs off before resending an unchanged file if HAProxy %s', async (_name, guard) => {
     await changeResponse('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
-    await defineResource(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET_SETTING, CONFIRM_SETTING, NO_ROLLBACK);
+    await defineResource(
+      `reload_cmd = "${guard}kill -USR2 ${master.pid}"`,
+      SOCKET_SETTING,
+      CONFIRM_SETTING,
+      NO_ROLLBACK,
+    );
     const renderer = fixture.start();
     await expect
       .poll(() => renderer.status()[0]?.nextRetryMs, POLL_OPTIONS)

@@ -132,7 +132,10 @@ describe('confirm_reload = "nginx" distinguishes accepted from rejected reloads'
   it('without a readable log, and without consuming a piped log', async () => {
     const master = await startNginx('stderr');
     await defineResource(PID_FILE, CONFIRM_SETTING);
-    await expectAcceptsAndRejects(fixture.start(), /rejected or did not receive the reload; see its error log; rolled back/);
+    await expectAcceptsAndRejects(
+      fixture.start(),
+      /rejected or did not receive the reload; see its error log; rolled back/,
+    );
     expect(String(master.stderr!.read())).toContain('unknown directive "bad"');
   });
 });
@@ -209,7 +212,10 @@ describe('confirm_reload = "nginx"', () => {
     await changeResponse('two', 'bad;');
     await writeFile(fixture.outPath('key'), SecretKeys.generateKeyLine('k1'), { mode: 0o600 });
     const renderer = fixture.start({ keyFile: await SecretKeyFile.read(fixture.outPath('key'), silentLogger) });
-    await expectFailure(renderer, /nginx rejected the reload: \(output hidden because it may contain a secret\); rolled back/);
+    await expectFailure(
+      renderer,
+      /nginx rejected the reload: \(output hidden because it may contain a secret\); rolled back/,
+    );
   });
 
   it('does not mistake a respawned worker for a reload', async () => {

@@ -65,7 +65,8 @@ export class Checker {
   /** Must be called more often than a renderer can restart or a fault can pass. */
   observe(): void {
     const [service, host] = [this.#service, this.#host];
-    const isBroken = ({ isDiskFull, services }: Host) => isDiskFull || services.some(({ fault }) => fault !== undefined);
+    const isBroken = ({ isDiskFull, services }: Host) =>
+      isDiskFull || services.some(({ fault }) => fault !== undefined);
     const isFaulty = (each: Host) =>
       each.startedMs === undefined || isBroken(each) || each.services.some(({ isStopped }) => isStopped);
     // Exception: a failed check or write ends a suspicion, and a failed command hides a verdict.
@@ -106,7 +107,11 @@ export class Checker {
   }
 
   checkRunning(): void {
-    check(!this.#service.isStopped, 'newest', () => `${this.#service.spec.name} cannot start, although all is corrected`);
+    check(
+      !this.#service.isStopped,
+      'newest',
+      () => `${this.#service.spec.name} cannot start, although all is corrected`,
+    );
   }
 
   /** A bad value fails with both an edited template and its fallback, and then counts twice. */

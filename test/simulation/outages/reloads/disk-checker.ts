@@ -65,7 +65,9 @@ export class DiskChecker {
       // A removal has no content by which to tell whether the service has rejected it.
       if (wanted === undefined || (resource.check !== 'none' && !passesCheck(wanted))) return [];
       const isSuspect = suspected.has(wanted) || isSuspectEdit;
-      return isSuspect || nowMs() - sinceMs < SETTLE_MS ? [] : listItemFiles(resource, item).filter((file) => disk.get(file) !== wanted);
+      return isSuspect || nowMs() - sinceMs < SETTLE_MS
+        ? []
+        : listItemFiles(resource, item).filter((file) => disk.get(file) !== wanted);
     });
   }
 
