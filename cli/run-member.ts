@@ -19,7 +19,6 @@ export async function runMember(args: string[]): Promise<boolean> {
   const { tuneV8 } = await import('./v8-settings.ts');
   const options = {
     access,
-    expectsRetention: !configuration.origins.has('auto-compaction-retention'),
     ...(audit === undefined ? {} : { audit }),
     onProgress: (status: string) => manager.notifyProgress(status),
     onStatus: (status: string) => manager.status(status),

@@ -5,6 +5,7 @@
 import { assert } from '../util/assert.ts';
 import { BTree } from '../util/btree.ts';
 import type { ByteString } from '../util/bytes.ts';
+import { HistoryGrowth } from './history-growth.ts';
 import { KeyCountLog } from './key-count-log.ts';
 import { type Generation, KeyIndex } from './key-index.ts';
 import { KeyLookup } from './key-lookup.ts';
@@ -23,6 +24,8 @@ export class KeySpace {
   readonly #keyCountLog = new KeyCountLog();
   #liveBytes = 0;
   #historyBytes = 0;
+  #historyRows = 0;
+  readonly growth = new HistoryGrowth();
   /** Compaction candidates: keys with more than one revision or a tombstone. */
   readonly history = new Set<KeyIndex>();
 
@@ -44,17 +47,26 @@ export class KeySpace {
     return this.#historyBytes;
   }
 
+  get historyRows(): number {
+    return this.#historyRows;
+  }
+
   /** Records the row size of the last revision of `entry`. Must be called once for each put and tombstone. */
   recordWrite(entry: KeyIndex, bytes: number): void {
     const generation = entry.last;
     generation.lastBytes = bytes;
-    if (generation.ended) this.#historyBytes += bytes;
-    else this.#liveBytes += bytes;
+    if (generation.ended) {
+      this.#historyBytes += bytes;
+      this.#historyRows++;
+    } else this.#liveBytes += bytes;
+    this.growth.recordSize(generation.lastMain, this.#historyBytes);
   }
 
   /** Records the removal of a superseded row of size `bytes`. */
   recordRowRemoval(bytes: number): void {
     this.#historyBytes -= bytes;
+    this.#historyRows--;
+    this.growth.recordRemoval(bytes);
   }
 
   /** Returns the index entry for `key` if the key is live. */
@@ -281,6 +293,7 @@ export class KeySpace {
   #supersede({ lastBytes }: Generation): void {
     this.#liveBytes -= lastBytes;
     this.#historyBytes += lastBytes;
+    this.#historyRows++;
   }
 
   #addToHistory(entry: KeyIndex): void {

@@ -130,6 +130,21 @@ export class MvccStore implements KvStore {
     return { live: liveBytes, history: historyBytes };
   }
 
+  /** Estimates what a compaction of all history would free: its rows, and their share of the author records. */
+  get reclaimableBytes(): number {
+    const { historyBytes, historyRows, liveCount } = this.#view.space;
+    return historyRows === 0 ? 0 : historyBytes + (this.authors.bytes * historyRows) / (historyRows + liveCount);
+  }
+
+  /** Returns the oldest revision at which a compaction frees about `bytes`, or undefined if everything is compacted. */
+  findCompactionRevision(bytes: number): number | undefined {
+    const { space, compacted, current } = this.#view;
+    if (compacted >= current || space.historyRows === 0) return undefined;
+    const revision = space.growth.findRevision((bytes * space.historyBytes) / this.reclaimableBytes) ?? current;
+    // The tombstones of a revision outlast the compaction at that revision.
+    return Math.max(revision, compacted + 1);
+  }
+
   range(key: ByteString, rangeEnd: ByteString, options: RangeOptions = {}): RangeResult | ReadErrorCode {
     this.#assertIdle();
     return readRange(this.#view, key, rangeEnd, options);

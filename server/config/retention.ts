@@ -41,8 +41,16 @@ function parseRetentionDuration(text: string, flag: string): number {
   );
 }
 
+/** Whether the member drops its oldest history near its quota. An explicit retention of 0 sets the floor to -1. */
+export function dropsHistoryForSpace(flags: { readonly 'quota-compaction-floor': number }): boolean {
+  return flags['quota-compaction-floor'] >= 0;
+}
+
+/** 1 if {@link dropsHistoryForSpace}. Read by `roster join`. */
+export const QUOTA_COMPACTION_METRIC = 'roster_quota_compaction_enabled';
+
 /**
- * Retention in seconds or revisions, depending on the `mode` label, or 0 if all history is retained. Read by `roster
+ * Retention in seconds or revisions, depending on the `mode` label, or 0 if there is no retention. Read by `roster
  * join`.
  */
 export const RETENTION_METRIC = 'roster_auto_compaction_retention';

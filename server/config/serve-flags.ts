@@ -113,7 +113,7 @@ export const serveFlags = {
     0,
     Number.MIN_SAFE_INTEGER,
     Number.MAX_SAFE_INTEGER,
-    'storage quota for keys and their history, in bytes; writes are rejected once it is exceeded (0: 2 GiB, negative: unlimited)',
+    'storage quota for keys and their history, in bytes; writes are rejected if dropping history cannot make room (0: 2 GiB, negative: unlimited)',
   ),
   'quota-manual-disarm': flag(
     false,
@@ -128,7 +128,7 @@ export const serveFlags = {
     1000,
     -1,
     Number.MAX_SAFE_INTEGER,
-    'minimum number of revisions to keep when auto-compaction runs early because the quota is nearly full (-1: never compact early)',
+    'number of revisions that auto-compaction keeps when it runs early, until 90% of the quota is in use (-1: never compact because of the quota)',
   ),
   'auto-compaction-mode': choice(
     'periodic',
@@ -137,7 +137,7 @@ export const serveFlags = {
   ),
   'auto-compaction-retention': text(
     '0',
-    'how much history to keep: a number of hours or a duration such as 30m in periodic mode, or a number of revisions in revision mode (0: keep all history)',
+    'how much history to keep: a number of hours or a duration such as 30m in periodic mode, or a number of revisions in revision mode (unset: drop the oldest history above 90% of the quota; an explicit 0: never compact)',
   ),
   'initial-auto-compaction-retention': text(
     '0',
@@ -299,7 +299,8 @@ function finalizeFlags(values: ServeFlags, explicit: { has(name: string): boolea
     values['initial-cluster'] = values['initial-advertise-peer-urls'].map((url) => `${values.name}=${url}`).join(',');
   }
   if (!usesDiscovery) parseInitialCluster(values['initial-cluster']);
-  parseRetention(values['auto-compaction-mode'], values['auto-compaction-retention']);
+  const retention = parseRetention(values['auto-compaction-mode'], values['auto-compaction-retention']);
+  if (retention === undefined && explicit.has('auto-compaction-retention')) values['quota-compaction-floor'] = -1;
   parseRetention('periodic', values['initial-auto-compaction-retention'], 'initial-auto-compaction-retention');
   if (explicit.has('auto-compaction-retention')) values['initial-auto-compaction-retention'] = '0';
   return values;

@@ -181,11 +181,11 @@ describe.skipIf(etcdctl === '')('etcdctl snapshot save', () => {
 
 describe.skipIf(etcd === '' || etcdctl === '')('etcdctl alarm', () => {
   /**
-   * Fills the store to its quota, then frees space and disarms the alarm. Roster disarms the alarm automatically by
-   * default, so --quota-manual-disarm is needed to match etcd.
+   * Fills the store to its quota, then frees space and disarms the alarm. By default, Roster drops history and
+   * disarms the alarm automatically, so it needs two flags to match etcd.
    */
   async function runAlarmScenario(kind: 'etcd' | 'roster'): Promise<string[]> {
-    const manual = kind === 'roster' ? ['--quota-manual-disarm'] : [];
+    const manual = kind === 'roster' ? ['--quota-manual-disarm', '--auto-compaction-retention=0'] : [];
     const server = await start(kind, ['--quota-backend-bytes', '2097152', ...manual]);
     const value = 'v'.repeat(VALUE_BYTES);
     let rejected: Output | undefined;

@@ -9,6 +9,10 @@ export type Note = Omit<DiagnosticFinding, 'severity'> & { severity: DiagnosticF
 
 /** Maximum number of entries a member can lag and still count as caught up. */
 const LAG_MAX = 1_000;
+/** Above this fraction of its quota, a member without a retention setting drops history. */
+const HISTORY_DROP_RATIO = 0.9;
+/** Less history than this fraction of the quota is never dropped. */
+const HISTORY_RATIO_MIN = 0.05;
 /** Restoring an older snapshot would lose too much data. */
 export const SNAPSHOT_AGE_MS_MAX = 24 * 60 * 60 * 1000;
 export const HOUR_MS = 60 * 60 * 1000;
@@ -19,6 +23,7 @@ export function checkUpgradeReadiness(report: ClusterReport, nowMs: number = Dat
     ...checkQuorum(members),
     ...checkPeerConnectivity(members),
     ...checkDiskSpace(report.examined),
+    ...checkHistory(report.examined),
     ...checkSnapshotAge(report.examined, nowMs),
     ...describeVersions(report.examined),
   ];
@@ -88,6 +93,19 @@ function checkDiskSpace(examined: readonly EndpointReport[]): Note[] {
     const text = `${endpoint} has ${humanizeBytes(diskFreeBytes)} of free disk space, less than its database size (${humanizeBytes(databaseBytes)})`;
     const remedy = 'Free up disk space. A member that falls far behind needs room for a second copy of the database.';
     return [{ severity: 'wrong', text, remedy }];
+  });
+}
+
+function checkHistory(examined: readonly EndpointReport[]): Note[] {
+  return examined.flatMap(({ endpoint, status, readiness }) => {
+    if (status === undefined || status.dbSizeQuota <= 0) return [];
+    const ratio = status.dbSizeInUse / status.dbSizeQuota;
+    const historyRatio = (readiness?.unboundedHistoryBytes ?? 0) / status.dbSizeQuota;
+    if (ratio <= HISTORY_DROP_RATIO || historyRatio < HISTORY_RATIO_MIN) return [];
+    const text = `${endpoint} is using ${Math.floor(ratio * 100)}% of its quota and has no history retention, so it will drop its oldest history after the upgrade`;
+    const remedy =
+      'To keep the history, raise --quota-backend-bytes. A member with an explicit --auto-compaction-retention 0 keeps it too, but rejects writes when it is full.';
+    return [{ severity: 'warning', text, remedy }];
   });
 }
 

@@ -238,7 +238,7 @@ function checkQuotas(report: ClusterReport): DiagnosticFinding[] {
       found.push(
         warningFinding(
           text,
-          'Delete keys, compact, shorten --auto-compaction-retention, or raise --quota-backend-bytes.',
+          'Delete keys, compact, set a shorter --auto-compaction-retention, or raise --quota-backend-bytes.',
         ),
       );
     }

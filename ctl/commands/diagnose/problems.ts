@@ -31,6 +31,8 @@ export interface MemberReadiness {
   readonly snapshotAtMs: number | undefined;
   /** When the last reported backup was saved, or 0 if none has been reported. */
   readonly backupAtMs?: number | undefined;
+  /** The size of the history, if the member has no retention and does not report that compaction is turned off. */
+  readonly unboundedHistoryBytes?: number | undefined;
 }
 
 export function parseMemberReadiness(metrics: string): MemberReadiness {
@@ -41,12 +43,15 @@ export function parseMemberReadiness(metrics: string): MemberReadiness {
   const peers = metrics.matchAll(/^etcd_network_active_peers\{(.*)\} 1$/gm);
   const snapshotAt = readMetric('roster_snapshot_sent_seconds');
   const backupAt = readMetric('roster_backup_saved_seconds');
+  const isUnbounded =
+    /^roster_auto_compaction_retention\{.*\} 0$/m.test(metrics) && readMetric('roster_quota_compaction_enabled') !== 0;
   return {
     connected: new Set([...peers].map(([, labels]) => parseLabels(labels!).Remote ?? '')),
     databaseBytes: readMetric('roster_db_file_bytes'),
     diskFreeBytes: readMetric('roster_disk_free_bytes'),
     snapshotAtMs: snapshotAt === undefined ? undefined : snapshotAt * 1000,
     backupAtMs: backupAt === undefined ? undefined : backupAt * 1000,
+    unboundedHistoryBytes: isUnbounded ? readMetric('roster_store_history_bytes') : undefined,
   };
 }
 

@@ -8,7 +8,7 @@ import { GrpcStatus } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { PRODUCTION_SETTING_METRIC, type ProductionSettings } from '../../../model/production-settings.ts';
 import { FEATURE_GATES } from '../../config/feature-gates.ts';
-import { RETENTION_METRIC, type Retention } from '../../config/retention.ts';
+import { QUOTA_COMPACTION_METRIC, RETENTION_METRIC, type Retention } from '../../config/retention.ts';
 import { ETCD_VERSION, ROSTER_COMMIT, ROSTER_VERSION } from '../../config/version.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { CertificateValidity } from '../../member/problems/certificates.ts';
@@ -49,6 +49,7 @@ export interface MetricsSources {
   readonly problems: () => readonly Problem[];
   readonly productionSettings: () => ProductionSettings;
   readonly retention: Retention | undefined;
+  readonly dropsHistoryForSpace: boolean;
   readonly certificates: () => readonly CertificateValidity[];
   /** Free space on the database disk. */
   readonly diskFreeBytes: () => number;
@@ -186,7 +187,7 @@ function countFailedWrites(calls: RpcCounts): number {
 /** Read by `rosterctl doctor`, which uses the first metric to detect that this member supports problem reporting. */
 function registerProblemMetrics(
   registry: Registry,
-  { problems, productionSettings, retention, certificates }: MetricsSources,
+  { problems, productionSettings, retention, dropsHistoryForSpace, certificates }: MetricsSources,
 ): void {
   const { gauge } = createPlainMetrics(registry);
   gauge('roster_member_problems', 'Number of active problems on this member.', () => problems().length);
@@ -200,9 +201,12 @@ function registerProblemMetrics(
   gauge(PRODUCTION_SETTING_METRIC, 'Whether this member has each setting recommended for production.', ['name'], () =>
     Object.entries(productionSettings()).map(([name, isSet]) => ({ labels: { name }, value: Number(isSet) })),
   );
+  gauge(QUOTA_COMPACTION_METRIC, 'Whether this member drops its oldest history above 90% of its quota.', [], () => [
+    { labels: {}, value: Number(dropsHistoryForSpace) },
+  ]);
   gauge(
     RETENTION_METRIC,
-    'History that automatic compaction keeps, in seconds or revisions; 0 if it is off.',
+    'History that automatic compaction keeps, in seconds or revisions; 0 if no retention is set.',
     ['mode'],
     () => [
       {

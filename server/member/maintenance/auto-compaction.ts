@@ -8,6 +8,7 @@ import { RosterError } from '../../../core/errors.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Retention } from '../../config/retention.ts';
+import { HISTORY_RATIO_MIN } from './quota-compaction.ts';
 
 /** etcd: v3compactor.revInterval. */
 export const REVISION_INTERVAL_MS = 5 * 60_000;
@@ -16,11 +17,6 @@ const PERIOD_INTERVAL_MS_MAX = 3_600_000;
 const SAMPLES_PER_INTERVAL = 10;
 /** Fraction of the space quota above which history is compacted ahead of the retention schedule. */
 export const PRESSURE_RATIO = 0.6;
-/**
- * Minimum fraction of the quota that history must occupy for an early compaction. Below it, live keys are filling the
- * quota and compaction does not help.
- */
-const PRESSURE_HISTORY_RATIO = 0.05;
 
 /** Decides when to compact, and up to which revision. */
 export interface Schedule {
@@ -97,7 +93,7 @@ export class RevisionSchedule implements Schedule {
 export interface AutoCompactionOptions {
   readonly retention: Retention;
   /**
-   * Number of recent revisions to always keep. A negative value disables early compaction. See
+   * Number of recent revisions that an early compaction keeps. A negative value disables early compaction. See
    * --quota-compaction-floor.
    */
   readonly floorRevisions: number;
@@ -142,7 +138,7 @@ export class AutoCompaction {
     const { retention, floorRevisions, machine, quota } = this.#options;
     const { store } = machine;
     if (floorRevisions < 0 || quota.usedPart < PRESSURE_RATIO || machine.compacting) return undefined;
-    if (store.bytes.history < PRESSURE_HISTORY_RATIO * quota.bytesMax) return undefined;
+    if (store.bytes.history < HISTORY_RATIO_MIN * quota.bytesMax) return undefined;
     const compacted = Math.max(0, store.compactRevision);
     const half = compacted + Math.ceil((store.revision - compacted) / 2);
     const target =

@@ -1,7 +1,7 @@
 /**
  * Enforces this member's space quota: raises the NOSPACE alarm when live and retained bytes reach the limit or the
  * leader's disk is full, and clears it once space is available. The alarm itself is replicated (core/apply/alarms.ts).
- * The file size is irrelevant, because free pages are reused.
+ * The file size is irrelevant, because free pages are reused. So is history that quota-compaction.ts can drop.
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -14,6 +14,11 @@ import type { DiskSpace } from '../../storage/disk/disk-space.ts';
 export const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
 /** An automatic alarm clears below this fraction of the quota, so that it does not flap with every request. */
 export const QUOTA_CLEAR_RATIO = 0.9;
+/**
+ * Limit on the history that is not counted because it can be dropped. The store exceeds its quota by at most this much
+ * while a compaction lags behind the writes, or waits for a reader.
+ */
+export const UNCOUNTED_BYTES_MAX = 256 * 1024 ** 2;
 /** Fractions of the quota at which a warning is logged. */
 const WARN_RATIOS = [0.8, 0.9] as const;
 /**
@@ -45,7 +50,9 @@ export interface QuotaOptions {
   /** See --quota-manual-disarm. */
   readonly manualDisarm: boolean;
   readonly memberId: bigint;
-  readonly machine: Pick<StateMachine, 'usedBytes' | 'alarms'>;
+  readonly machine: Pick<StateMachine, 'usedBytes' | 'alarms' | 'store'>;
+  /** Starts dropping history if necessary. If unset, history is never dropped for space, and counts like live keys. */
+  readonly dropHistory?: (() => void) | undefined;
   readonly node: Pick<Node, 'propose' | 'status' | 'transferToSuccessor'>;
   /** The disks of this member. */
   readonly disk?: Pick<DiskSpace, 'fits' | 'isFull'>;
@@ -81,7 +88,17 @@ export class Quota implements SpaceQuota {
   }
 
   #fitsQuota(costBytes: number): boolean {
-    return this.#options.machine.usedBytes + costBytes < this.#limit;
+    if (this.#options.machine.usedBytes + costBytes < this.#limit) return true;
+    if (this.#countedBytes + costBytes >= this.#limit) return false;
+    // Fast writers would get far beyond a small quota before the next tick.
+    this.#options.dropHistory?.();
+    return true;
+  }
+
+  get #countedBytes(): number {
+    const { machine, dropHistory } = this.#options;
+    if (dropHistory === undefined) return machine.usedBytes;
+    return machine.usedBytes - Math.min(machine.store.reclaimableBytes, UNCOUNTED_BYTES_MAX);
   }
 
   raise(done: () => void): void {
@@ -105,7 +122,7 @@ export class Quota implements SpaceQuota {
     if (raised === undefined) {
       if (!this.#fitsQuota(0)) this.#propose(ACTIVATE);
       else if (isFull && node.status().isLeader) this.#transferLeadership();
-    } else if (raised.automatic && !manualDisarm && !isFull && this.usedPart < this.#clearRatio) {
+    } else if (raised.automatic && !manualDisarm && !isFull && this.#countedBytes < this.#clearRatio * this.#limit) {
       this.#propose(DEACTIVATE);
     }
   }

@@ -1,6 +1,5 @@
 /** Warnings about settings that are valid but rarely intended. Each warning suggests a fix. */
 import type { Logger } from '../../config/log.ts';
-import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { checkRemoteFileSystem } from '../../storage/disk/file-system.ts';
 import type { Storage } from './storage.ts';
@@ -12,13 +11,6 @@ const LOOPBACK_URL_PATTERN = /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(
 export function checkDirectories(flags: ServeFlags): string[] {
   const directories = [flags['data-dir'], flags['wal-dir']].filter((path) => path !== '');
   return directories.flatMap((path) => checkRemoteFileSystem(path) ?? []);
-}
-
-export function checkRetention(flags: ServeFlags): string[] {
-  if (parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']) !== undefined) return [];
-  return [
-    'history is never compacted automatically, so it can fill the storage quota and block writes; set --auto-compaction-retention to 24h, for example, or to 0 to silence this warning',
-  ];
 }
 
 /** Wildcard addresses are valid for listening, but other hosts cannot connect to them. */

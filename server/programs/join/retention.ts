@@ -5,7 +5,7 @@
 import { httpGet } from '../../../client/transport/http-get.ts';
 import type { TlsOptions } from '../../../client/transport/tls.ts';
 import type { Member } from '../../../core/wire/messages.ts';
-import { RETENTION_METRIC } from '../../config/retention.ts';
+import { QUOTA_COMPACTION_METRIC, RETENTION_METRIC } from '../../config/retention.ts';
 import type { SettingsFile } from '../setup/settings-file.ts';
 
 const TIMEOUT_MS = 5000;
@@ -13,8 +13,10 @@ const RETENTION_VARIABLE = 'ETCD_AUTO_COMPACTION_RETENTION';
 
 export interface ReportedRetention {
   readonly mode: string;
-  /** Seconds or revisions; 0 keeps all history. */
+  /** Seconds or revisions; 0 for no retention. */
   readonly amount: number;
+  /** With an `amount` of 0, tells a member without a setting from one that never compacts. */
+  readonly dropsHistoryForSpace?: boolean;
 }
 
 /** Updates `file` without saving it. Returns a message that describes the chosen retention. */
@@ -28,9 +30,10 @@ export async function inheritRetention(
   const started = peers.filter(({ clientURLs }) => clientURLs.length > 0);
   const longest = findLongestRetention(await Promise.all(started.map((peer) => fetchRetention(peer, tls))));
   if (longest === undefined) {
-    return `history retention: unlimited, because the cluster's setting is unknown; set ${RETENTION_VARIABLE} in ${file.path} to match the other members`;
+    return `history retention: up to the quota, because the cluster's setting is unknown; set ${RETENTION_VARIABLE} in ${file.path} to match the other members`;
   }
-  const { mode, amount } = longest;
+  const { mode, amount, dropsHistoryForSpace } = longest;
+  if (amount === 0 && dropsHistoryForSpace) return 'history retention: up to the quota, as in the cluster';
   const duration = amount % 3600 === 0 ? `${amount / 3600}h` : `${amount}s`;
   const text = mode === 'revision' || amount === 0 ? String(amount) : duration;
   file.set(
@@ -46,7 +49,8 @@ export function findLongestRetention(
 ): ReportedRetention | undefined {
   const known = reported.filter((retention) => retention !== undefined).sort((a, b) => b.amount - a.amount);
   const [longest] = known;
-  if (known.at(-1)?.amount === 0) return known.at(-1);
+  const unset = known.filter(({ amount }) => amount === 0);
+  if (unset.length > 0) return unset.find(({ dropsHistoryForSpace }) => !dropsHistoryForSpace) ?? unset[0];
   return reported.every((retention) => retention?.mode === longest?.mode) ? longest : undefined;
 }
 
@@ -61,5 +65,6 @@ async function fetchRetention(
   );
   const pattern = new RegExp(`^${RETENTION_METRIC}\\{mode="(periodic|revision)"\\} ([\\d.]+)$`, 'm');
   const [, mode, amount] = pattern.exec(response?.text ?? '') ?? [];
-  return mode === undefined ? undefined : { mode, amount: Number(amount) };
+  const dropsHistoryForSpace = response?.text.includes(`\n${QUOTA_COMPACTION_METRIC} 1\n`) === true;
+  return mode === undefined ? undefined : { mode, amount: Number(amount), dropsHistoryForSpace };
 }

@@ -5,7 +5,7 @@ import { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import { createMetrics } from '../../api/monitoring/metrics.ts';
 import type { Logger } from '../../config/log.ts';
-import { parseRetention } from '../../config/retention.ts';
+import { dropsHistoryForSpace, parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
 import { ClusterState } from '../../console/cluster.ts';
 import type { LeaderChanges } from '../../member/measurements/leader-changes.ts';
@@ -53,6 +53,7 @@ export function createClientApi(deps: ClientApiDeps): ClientListeners {
     measurements,
     problems: deps.problems,
     productionSettings: () => checkProductionSettings(flags, deps.trustsOnlyPeers()),
+    dropsHistoryForSpace: dropsHistoryForSpace(flags),
     retention: parseRetention(flags['auto-compaction-mode'], flags['auto-compaction-retention']),
     certificates: deps.certificates,
     diskFreeBytes: () => space.availableBytes,

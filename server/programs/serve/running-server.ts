@@ -29,8 +29,6 @@ export interface ServeOptions {
    * Keeps everything in memory and ignores the data directory. Only for new members, which then cannot be restarted.
    */
   readonly inMemory?: boolean;
-  /** Whether to warn if auto-compaction is not configured. */
-  readonly expectsRetention?: boolean;
   /** See --audit-log. */
   readonly audit?: AuditSink;
   /** Called with a human-readable status during long-running startup work. */

@@ -40,7 +40,6 @@ import { assertOwnDataDir } from '../../member/start/rejoin.ts';
 import {
   checkClientExposure,
   checkDirectories,
-  checkRetention,
   checkWildcardUrls,
   warnIfPeerUrlsDiffer,
 } from '../../member/start/start-warnings.ts';
@@ -233,7 +232,6 @@ export class Server implements RunningServer {
     this.#run();
     await this.#listeners.listenForMonitoring();
     for (const warning of this.#flagWarnings) this.#log.warn(warning);
-    if (this.#options.expectsRetention) for (const warning of checkRetention(this.#flags)) this.#log.warn(warning);
     const stopSignal = AbortSignal.any([signal, this.#shutdown.signal]);
     await this.#waitUntilReady(stopSignal);
     if (this.#shutdown.failure !== undefined) throw this.#shutdown.failure;

@@ -52,8 +52,8 @@ async function postJson(server: RunningServer, path: string, body: object, signa
 }
 
 describe('space quota', () => {
-  it('rejects writes when exceeded and accepts them again after compaction', async () => {
-    const server = await start('data', '--quota-backend-bytes', '200000');
+  it('rejects writes when exceeded with compaction turned off, and accepts them again after compaction', async () => {
+    const server = await start('data', '--quota-backend-bytes', '200000', '--auto-compaction-retention', '0');
     const client = new Client({ endpoints: server.clientUrls });
     const value = 'v'.repeat(1000);
     let quotaError: Error | undefined;

@@ -48,6 +48,26 @@ function runUpgradeCheck(size: number, lastMemberOverrides: Partial<EndpointRepo
 const withoutNotes = (lines: readonly string[]) => lines.filter((line) => !line.startsWith('note'));
 
 describe('doctor --before-upgrade', () => {
+  it.each([
+    [950, 500, 0, '', true],
+    [950, 500, 0, 'roster_quota_compaction_enabled 1', true],
+    [950, 500, 0, 'roster_quota_compaction_enabled 0', false],
+    [950, 500, 3600, '', false],
+    [950, 10, 0, '', false],
+    [890, 500, 0, '', false],
+  ])(
+    'predicts dropped history at %i of 1000 bytes, %i of history, retention %i, %j: %s',
+    (used, history, retention, extra, drops) => {
+      const metrics = `roster_store_history_bytes ${history}\nroster_auto_compaction_retention{mode="periodic"} ${retention}\n${extra}\n`;
+      const status = buildStatus(3, { dbSizeInUse: used, dbSizeQuota: 1000 });
+      const text =
+        'warning: m3:1 is using 95% of its quota and has no history retention, so it will drop its oldest history after the upgrade';
+      expect(withoutNotes(runUpgradeCheck(3, { status, readiness: parseMemberReadiness(metrics) }))).toEqual(
+        drops ? [text] : [],
+      );
+    },
+  );
+
   it('reports the version, last snapshot and downgrade path of a healthy cluster', () => {
     expect(runUpgradeCheck(3)).toEqual([
       'note: the last snapshot was saved 2 h ago',

@@ -14,7 +14,14 @@ let secondMember: RunningMember;
 let metricsEndpoint: string;
 beforeAll(async () => {
   metricsEndpoint = `127.0.0.1:${await freePort()}`;
-  cluster = await startCluster(1, ['--metrics', 'extensive', '--quota-backend-bytes', '200000']);
+  cluster = await startCluster(1, [
+    '--metrics',
+    'extensive',
+    '--quota-backend-bytes',
+    '200000',
+    '--auto-compaction-retention',
+    '0',
+  ]);
   firstMember = cluster.members[0]!;
   secondMember = await cluster.prepareMember('second');
   await call('cluster/member/add', { peerURLs: [secondMember.peerUrl], isLearner: true });

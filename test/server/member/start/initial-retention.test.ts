@@ -9,7 +9,11 @@ import { rosterMain } from '../../../support/roster.ts';
 
 const RETENTION_ENV_VAR = 'ETCD_INITIAL_AUTO_COMPACTION_RETENTION';
 const PACKAGED_ENV = { [RETENTION_ENV_VAR]: '24h' };
-const WARNING = 'history is never compacted automatically';
+
+async function readRetention(url: string): Promise<number> {
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  return Number(/^roster_auto_compaction_retention\{.*\} (\d+)$/m.exec(metrics)?.[1]);
+}
 
 async function prepareMember() {
   const directory = mkdtempSync(join(tmpdir(), 'roster-retention-'));
@@ -47,23 +51,24 @@ it.each(['systemd/default/roster', 'docker/Dockerfile', 'docker/executable.Docke
 );
 
 it('compacts a new cluster before history fills the quota, even after a restart, unless overridden', async () => {
-  const { client, restart } = await prepareMember();
+  const { url, client, restart } = await prepareMember();
   await restart(PACKAGED_ENV);
   const server = await restart(PACKAGED_ENV, '--quota-backend-bytes=1000000', '--quota-compaction-floor=1');
   for (let n = 0; n < 7; n++) await client.put('key', 'x'.repeat(100_000));
   await server.waitForLog('early auto-compaction');
-  expect(server.stderr).not.toContain(WARNING);
-  expect((await restart(PACKAGED_ENV, '--auto-compaction-mode=revision')).stderr).toContain(WARNING);
+  expect(await readRetention(url)).toBe(24 * 3600);
+  await restart(PACKAGED_ENV, '--auto-compaction-mode=revision');
+  expect(await readRetention(url)).toBe(0);
 });
 
-it("keeps an existing cluster's history and warns, even on a newly joined member", async () => {
+it("keeps an existing cluster's history, even on a newly joined member", async () => {
   const [first, second] = [await prepareMember(), await prepareMember()];
-  expect((await first.restart({})).stderr).toContain(WARNING);
-  expect((await first.restart(PACKAGED_ENV)).stderr).toContain(WARNING);
+  await first.restart({});
+  await first.restart(PACKAGED_ENV);
+  expect(await readRetention(first.url)).toBe(0);
   const body = JSON.stringify({ peerURLs: [second.peerUrl], isLearner: true });
   expect((await fetch(`${first.url}/v3/cluster/member/add`, { method: 'POST', body })).status).toBe(200);
   const cluster = `--initial-cluster=default=${first.peerUrl},b=${second.peerUrl}`;
-  const joined = await second.restart(PACKAGED_ENV, '--name=b', cluster, '--initial-cluster-state=existing');
-  expect(joined.stderr).toContain(WARNING);
-  expect((await first.restart({}, '--auto-compaction-retention=0')).stderr).not.toContain(WARNING);
+  await second.restart(PACKAGED_ENV, '--name=b', cluster, '--initial-cluster-state=existing');
+  expect(await readRetention(second.url)).toBe(0);
 });

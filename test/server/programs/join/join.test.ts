@@ -87,7 +87,8 @@ async function interruptAfter(count: number, action: () => Promise<void>): Promi
 
 describe('roster join', () => {
   it.for([
-    [[], ['0', undefined], 'unlimited'],
+    [[], [undefined, undefined], 'up to the quota'],
+    [['--auto-compaction-retention=0'], ['0', undefined], 'unlimited'],
     [['--auto-compaction-retention=720'], ['720h', undefined], '720h'],
     [['--auto-compaction-mode=revision', '--auto-compaction-retention=5000'], ['5000', 'revision'], '5000 revisions'],
   ] as const)('inherits the history retention of a cluster with %j', async ([flags, expected, text]) => {
@@ -104,6 +105,7 @@ describe('roster join', () => {
     const [short, long, all] = [60, 3600, 0].map((amount) => ({ mode: 'periodic', amount }));
     expect(findLongestRetention([short, long])).toBe(long);
     expect(findLongestRetention([long, all, undefined])).toBe(all);
+    expect(findLongestRetention([{ ...all!, dropsHistoryForSpace: true }, all, long])).toBe(all);
     for (const other of [undefined, { mode: 'revision', amount: 5 }])
       expect(findLongestRetention([long, other])).toBeUndefined();
   });
