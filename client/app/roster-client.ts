@@ -80,6 +80,7 @@ const checkLeaseOptions = createOptionNameCheck<KeepLeaseOptions>({
   onUnreachable: 'call',
   onResumed: 'call',
   onOverdue: 'call',
+  marginRatio: 'call',
   ...CALL_OPTION_NAMES,
 });
 

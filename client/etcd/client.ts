@@ -60,7 +60,7 @@ import { Checkpoint } from '../watch/checkpoint.ts';
 import { Watch } from '../watch/watch.ts';
 import { WatchMultiplexer } from '../watch/watch-multiplexer.ts';
 import { formatDefaultAuthor } from './author-name.ts';
-import { LeaseKeeper } from './lease-keeper.ts';
+import { checkLeaseMargin, LeaseKeeper } from './lease-keeper.ts';
 
 /** The endpoints, credentials and timeouts of a byte-level client. */
 export interface ClientOptions extends Credentials {
@@ -187,6 +187,7 @@ export class Client extends KeyCalls {
   // ---- leases
 
   async keepLease(ttlSeconds: number, options?: KeepLeaseOptions): Promise<KeptLease> {
+    checkLeaseMargin(options);
     this.#leases.assertHasCapacity();
     let sentAt = this.#leases.nowMs();
     const granted = await this.#grant(ttlSeconds, options, () => {
@@ -201,6 +202,7 @@ export class Client extends KeyCalls {
    * lease has expired.
    */
   async resumeLease(id: bigint, options?: KeepLeaseOptions): Promise<KeptLease | undefined> {
+    checkLeaseMargin(options);
     this.#leases.assertHasCapacity();
     const sentAt = this.#leases.nowMs();
     const { TTL } = await this.leaseKeepAliveOnce(id, options);

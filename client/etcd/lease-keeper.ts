@@ -23,8 +23,16 @@ const CHECK_INTERVAL_MS = 250;
 /** Safety margin before expiry at which a lease counts as lost, to allow for late timers and clock drift. */
 const MARGIN_MS_MIN = 50;
 const MARGIN_FRACTION = 0.01;
+/** A larger margin would leave no time for a renewal. */
+const MARGIN_FRACTION_MAX = 0.5;
 
-export type LeaseHooks = Pick<KeepLeaseOptions, 'onUnreachable' | 'onResumed' | 'onOverdue'>;
+export type LeaseHooks = Pick<KeepLeaseOptions, 'onUnreachable' | 'onResumed' | 'onOverdue' | 'marginRatio'>;
+
+export function checkLeaseMargin({ marginRatio = MARGIN_FRACTION }: LeaseHooks = {}): void {
+  if (marginRatio >= MARGIN_FRACTION && marginRatio <= MARGIN_FRACTION_MAX) return;
+  const text = `marginRatio must be from ${MARGIN_FRACTION} to ${MARGIN_FRACTION_MAX}, not ${marginRatio}`;
+  throw otherError(GrpcStatus.INVALID_ARGUMENT, text);
+}
 
 /** A lease and its renewal state. Timestamps use the keeper's clock. */
 class Lease implements KeptLease {
@@ -68,7 +76,7 @@ class Lease implements KeptLease {
   /** Records that the server granted `ttlSeconds` in response to a request sent at `sentAt`. */
   extend(sentAt: number, ttlSeconds: number): void {
     const ttlMs = ttlSeconds * 1_000;
-    this.lostAt = sentAt + ttlMs - Math.max(MARGIN_MS_MIN, ttlMs * MARGIN_FRACTION);
+    this.lostAt = sentAt + ttlMs - Math.max(MARGIN_MS_MIN, ttlMs * (this.hooks.marginRatio ?? MARGIN_FRACTION));
   }
 
   close(): void {

@@ -143,6 +143,11 @@ export interface KeepLeaseOptions extends CallOptions {
    * lock.
    */
   onOverdue?: () => void;
+  /**
+   * How long before its possible expiry an unrenewed lease counts as lost, as a fraction of the TTL. A larger margin
+   * leaves time to stop the work that depends on the lease. From 0.01, the default, to 0.5.
+   */
+  marginRatio?: number;
 }
 
 /** A lease that is renewed until it is closed, revoked or lost. */

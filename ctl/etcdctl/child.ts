@@ -1,7 +1,10 @@
 /** Runs the user-supplied commands for watch, exec-watch and lock, with additional environment variables. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import { omitToken } from '../../client/flags/token-variable.ts';
+import type { Exit } from '../../lib/process/process-group.ts';
+import { startProcessTree } from '../../lib/process/process-tree.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context/context.ts';
 import { humanizeBytes } from '../output/text.ts';
@@ -15,11 +18,7 @@ export interface ExitStatus {
 }
 
 /** Strings may encode non-UTF-8 bytes (see input.ts). Rejects if the command cannot be started. */
-export async function runCommand(
-  context: Context,
-  command: readonly string[],
-  variables: Variables,
-): Promise<ExitStatus> {
+async function runCommand(context: Context, command: readonly string[], variables: Variables): Promise<ExitStatus> {
   return waitForExit(context, spawnChild(context, command, variables));
 }
 
@@ -49,18 +48,60 @@ export async function runForChange(
 const isEnvValueError = (error: unknown): boolean =>
   ['E2BIG', 'ERR_INVALID_ARG_VALUE'].includes((error as NodeJS.ErrnoException).code ?? '');
 
-function spawnChild(
+export interface StoppableCommand {
+  /** Resolves once the command has exited and its output has ended. */
+  readonly ended: Promise<Exit>;
+  /** Sends SIGTERM to the command and its descendants, and SIGKILL after `graceMs`. Resolves once they are gone. */
+  terminate(graceMs: number): Promise<void>;
+  /** Leaves any remaining descendants running. */
+  release(): void;
+}
+
+/** `marker` names one of the `variables` whose value is unique to this run. */
+export function startCommand(
+  context: Context,
+  command: readonly string[],
+  variables: Variables,
+  marker: string,
+): StoppableCommand {
+  const { words, env } = buildInvocation(context, command, variables);
+  const tree = startProcessTree(words, { stdio: ['ignore', 'pipe', 'pipe'], env }, `${marker}=${variables[marker]}`);
+  const [stdout = null, stderr = null] = tree.output;
+  relayOutput(stdout, context.io.stdout);
+  relayOutput(stderr, context.io.stderr);
+  const drained = Promise.allSettled(tree.output.map((stream) => finished(stream)));
+  return {
+    ended: tree.exited.then((exit) => (exit.kind === 'not started' ? exit : drained.then(() => exit))),
+    terminate: (graceMs) => tree.terminate(graceMs),
+    release: () => tree.release(),
+  };
+}
+
+function buildInvocation(
   { io }: Context,
+  command: readonly string[],
+  variables: Variables,
+): { words: readonly string[]; env: NodeJS.ProcessEnv } {
+  const env = { ...omitToken(io.env), ...variables };
+  const binaryVariables = Object.entries(env).filter(([, value]) => value !== undefined && !isText(value));
+  const words =
+    binaryVariables.length > 0 || !command.every(isText)
+      ? wrapInShell(['env', ...binaryVariables.map(([name, value]) => `${name}=${value}`), ...command])
+      : command;
+  return { words, env };
+}
+
+function spawnChild(
+  context: Context,
   command: readonly string[],
   variables: Variables,
   input?: Uint8Array,
 ): ChildProcess {
-  const env = { ...omitToken(io.env), ...variables };
-  const binaryVariables = Object.entries(env).filter(([, value]) => value !== undefined && !isText(value));
-  const [file, ...args] =
-    binaryVariables.length > 0 || !command.every(isText)
-      ? wrapInShell(['env', ...binaryVariables.map(([name, value]) => `${name}=${value}`), ...command])
-      : command;
+  const { io } = context;
+  const {
+    words: [file, ...args],
+    env,
+  } = buildInvocation(context, command, variables);
   const child = spawn(file!, args, {
     stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
     env,
