@@ -18,7 +18,7 @@ import type { FileContent } from '../targets/target-file.ts';
 import { TemplateError } from '../templates/handlebars.ts';
 import type { NameCache } from '../templates/name-lookups.ts';
 import type { RenderInputs } from '../templates/render-inputs.ts';
-import type { CompiledTemplate } from '../templates/template-engine.ts';
+import { type CompiledTemplate, isLiteralRejection } from '../templates/template-engine.ts';
 import { describeOutOfScopeReads } from './outside-keys.ts';
 
 const REDACTED_OUTPUT = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
@@ -121,7 +121,7 @@ export class DecryptingRender {
 
   #redactError(error: Error, sealed: Buffer | Error | undefined): Error {
     if (this.#decryptError !== undefined) return this.#decryptError;
-    if (sealed === undefined) return error;
+    if (sealed === undefined || isLiteralRejection(error)) return error;
     if (sealed instanceof Error && sealed.message === error.message) return sealed;
     const location = (error instanceof TemplateError ? error.place : undefined) ?? this.#resource.src;
     return new Error(`${location}: error details are hidden because they may contain a secret`);

@@ -192,7 +192,7 @@ export class TemplateTargets implements KeyReader {
     // The file from an earlier run is still live, and a template that has never rendered successfully may use any
     // service.
     const isUnknown = [...this.#units.values()].some((unit) => unit.failed && unit.history.renderedAtMs === undefined);
-    if (isUnknown && this.#cache.mayCallService(this.resource.src))
+    if (isUnknown && this.#cache.mayCallService(this.resource.src, this.resource.engine))
       files.push(new Map([[ALL_SERVICES, { address: '' }]]));
     if (this.#forEachReads === undefined) return files.length === 0 ? {} : applied.describe(files);
     // Each file reports the services that it uses. Any other service counts as applied once no file additions or

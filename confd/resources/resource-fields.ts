@@ -45,6 +45,7 @@ const mode = z.union([
   z.string().regex(/^((0o?)?[0-7]{3,4})?$/, 'must be octal, such as "0644"'),
   z.int().min(0).max(0o7777),
 ]);
+const delimiter = z.string().regex(/^\S{1,16}$/, 'must be 1 to 16 characters without spaces, such as "[["');
 const id = z.int().min(0);
 const port = z.int().min(1).max(65_535);
 /** Schema that resolves a user or group to its ID, with an error message in case it does not exist on this host. */
@@ -109,6 +110,8 @@ export const Template = z.object({
   src: z.string().min(1),
   dest: z.string().min(1),
   engine: z.enum(['go', 'handlebars']).optional(),
+  left_delimiter: delimiter.optional(),
+  right_delimiter: delimiter.optional(),
   keys: z.array(z.string()).default([]),
   for_each: z.string().min(1).optional(),
   prefix: z.string().default(''),

@@ -5,6 +5,7 @@ import { detectFormat, type Format } from '../../lib/formats/detect-format.ts';
 import { FormatError } from '../../lib/formats/format-error.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
 import type { Command } from '../../lib/process/command.ts';
+import { textToByteString } from '../../lib/text/byte-text.ts';
 import { listSelectedVariables } from '../keys/backends/environment.ts';
 import { inScope, normalizePath, type PrefixMode, resolveEffectivePrefix } from '../keys/scope.ts';
 import type { ProxyOptions, Standalone } from '../proxies/common/settings.ts';
@@ -364,7 +365,7 @@ class ResourceFile {
       file: this.#file,
       index,
       src: join(templateDir, fields.src),
-      engine: fields.engine,
+      engine: parseEngine(fields),
       dest: resolve(fields.dest),
       forEach: fields.for_each === undefined ? undefined : normalizePath(fields.for_each),
       prefix,
@@ -397,6 +398,15 @@ class ResourceFile {
       },
     };
   }
+}
+
+function parseEngine(fields: z.output<typeof Template>): EngineSetting | undefined {
+  const { engine, proxy, left_delimiter: left, right_delimiter: right } = fields;
+  if (left === undefined && right === undefined) return engine;
+  const field = left === undefined ? 'right_delimiter' : 'left_delimiter';
+  if (engine === 'handlebars') throw new Error(`${field}: only Go templates have custom delimiters`);
+  if (proxy !== undefined) throw new Error(`${field}: cannot be combined with proxy`);
+  return { left: textToByteString(left ?? '{{'), right: textToByteString(right ?? '}}') };
 }
 
 const NAME_PLACEHOLDER = /\{\{\s*\.?name\s*\}\}/;

@@ -4,11 +4,18 @@
  * are treated as Handlebars. Their output can depend on the language, so any change to this rule changes users' files.
  */
 import Handlebars from 'handlebars';
+import type { Delimiters } from '../../lib/go-template/lexer.ts';
 import { checkNestingDepth } from './handlebars-nesting.ts';
 
 export type Engine = 'go' | 'handlebars';
-/** `consul` is Go, in consul-template's dialect whatever the file's name. Only --template selects it. */
-export type EngineSetting = Engine | 'consul';
+/**
+ * `consul` is Go, in consul-template's dialect whatever the file's name. Only --template selects it. Delimiters stand
+ * for Go with those delimiters.
+ */
+export type EngineSetting = Engine | 'consul' | Delimiters;
+
+export const getDelimiters = (engine: EngineSetting | undefined): Delimiters | undefined =>
+  typeof engine === 'object' ? engine : undefined;
 
 export const hasHandlebarsExtension = (path: string): boolean => /\.(?:hbs|handlebars)$/.test(path);
 

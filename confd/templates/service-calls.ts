@@ -1,4 +1,6 @@
 /** Determines whether a template lists services, without rendering it. */
+import { DEFAULT_DELIMITERS, type Delimiters } from '../../lib/go-template/lexer.ts';
+import { byteStringToText } from '../../lib/text/byte-text.ts';
 import { findListingFunctions } from './go/dialects.ts';
 import type { CompiledTemplate } from './template-engine.ts';
 
@@ -17,4 +19,8 @@ export const listsInstances = (template: CompiledTemplate | undefined): boolean 
 export const listsServices = (template: CompiledTemplate | undefined): boolean => callsAny(template, SERVICE_FUNCTIONS);
 
 /** An approximation for invalid templates, which have no syntax tree. */
-export const appearsToListInstances = (text: string): boolean => APPARENT_INSTANCE_CALL.test(text);
+export function appearsToListInstances(text: string, { left, right }: Delimiters = DEFAULT_DELIMITERS): boolean {
+  return APPARENT_INSTANCE_CALL.test(
+    text.replaceAll(byteStringToText(left), '{{').replaceAll(byteStringToText(right), '}}'),
+  );
+}

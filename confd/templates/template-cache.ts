@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { readWholeFile, statFile } from '../../lib/files/file-operations.ts';
 import { waitUntilSettled } from '../../lib/files/settled.ts';
 import { bytesToText } from '../../lib/text/byte-text.ts';
-import type { EngineSetting } from './engine-choice.ts';
+import { type EngineSetting, getDelimiters } from './engine-choice.ts';
 import { findIncludedFiles } from './go/include.ts';
 import { findPartialNames, TemplateError } from './handlebars.ts';
 import { appearsToListInstances, listsInstances } from './service-calls.ts';
@@ -18,7 +18,7 @@ export const PARTIALS_MAX = 100;
 const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 const MISSING_FILE_STAMP = 'missing';
 
-const toEntryId = (path: string, engine: EngineSetting | undefined): string => `${engine ?? ''}:${path}`;
+const toEntryId = (path: string, engine: EngineSetting | undefined): string => `${JSON.stringify(engine)}:${path}`;
 
 interface CachedTemplate {
   path: string;
@@ -128,9 +128,11 @@ export class TemplateCache {
   }
 
   /** Whether the latest version lists instances. */
-  mayCallService(path: string): boolean {
+  mayCallService(path: string, engine?: EngineSetting): boolean {
     const latest = this.#latestVersions.get(path);
-    return latest instanceof TemplateSources ? latest.listTexts().some(appearsToListInstances) : listsInstances(latest);
+    return latest instanceof TemplateSources
+      ? latest.listTexts().some((text) => appearsToListInstances(text, getDelimiters(engine)))
+      : listsInstances(latest);
   }
 
   /** Evicts every template that is not in `paths`. */
@@ -174,12 +176,12 @@ export class TemplateCache {
     };
     for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
       const text = bytesToText(next);
-      for (const name of engine !== 'go' && engine !== 'consul' && /\{\{~?#?>/.test(text)
+      for (const name of (engine ?? 'handlebars') === 'handlebars' && /\{\{~?#?>/.test(text)
         ? findPartialNames(text)
         : []) {
         if (!partials.has(name)) addFile(partials, name, await this.#readPartial(path, name, stamps));
       }
-      for (const name of engine === 'handlebars' ? [] : findIncludedFiles(text)) {
+      for (const name of engine === 'handlebars' ? [] : findIncludedFiles(text, getDelimiters(engine))) {
         const content = includedFiles.has(name) ? undefined : await this.#readFile(name, [''], stamps);
         if (content !== undefined) addFile(includedFiles, name, content);
       }

@@ -3,7 +3,7 @@
  * go/.
  */
 
-import { GoTemplateError } from '../../lib/go-template/errors.ts';
+import { GoRejectedError, GoTemplateError } from '../../lib/go-template/errors.ts';
 import type { TemplateOutline } from '../../lib/go-template/outline.ts';
 import { bytesToText, textToBytes } from '../../lib/text/byte-text.ts';
 import type { TrackingReader } from '../keys/reader.ts';
@@ -12,6 +12,7 @@ import {
   describeEngineDifference,
   type Engine,
   type EngineSetting,
+  getDelimiters,
   hasHandlebarsExtension,
 } from './engine-choice.ts';
 import { GoTemplate } from './go/template.ts';
@@ -49,7 +50,8 @@ function withHint<T>(engine: EngineSetting, run: () => T): T {
     return run();
   } catch (error) {
     if (!(error instanceof TemplateError || error instanceof GoTemplateError)) throw error;
-    if (engine === 'consul') throw new TemplateError(error.message, { cause: error, place: error.place });
+    if (engine === 'consul' || typeof engine === 'object' || error instanceof GoRejectedError)
+      throw new TemplateError(error.message, { cause: error, place: error.place });
     const other = engine === 'go' ? 'handlebars' : 'go';
     const hint =
       `(parsed as ${LANGUAGE_LABELS[engine]}; ` +
@@ -58,17 +60,23 @@ function withHint<T>(engine: EngineSetting, run: () => T): T {
   }
 }
 
+/** Whether a template has rejected its input with a fixed message, which cannot contain a secret. */
+export function isLiteralRejection({ cause }: Error): boolean {
+  return cause instanceof GoRejectedError && cause.isLiteral;
+}
+
 function parseGo(
   path: string,
   bytes: Buffer,
   files: IncludedFiles,
-  prefersConsul: boolean,
+  engine: EngineSetting | undefined,
 ): GoTemplate | GoTemplateError {
   const includes = new Map<string, GoTemplate>();
+  const parse = (name: string, content: Buffer) =>
+    new GoTemplate(name, content.toString('latin1'), includes, engine === 'consul', getDelimiters(engine));
   try {
-    const template = new GoTemplate(path, bytes.toString('latin1'), includes, prefersConsul);
-    for (const [name, content] of files)
-      includes.set(name, new GoTemplate(name, content.toString('latin1'), includes, prefersConsul));
+    const template = parse(path, bytes);
+    for (const [name, content] of files) includes.set(name, parse(name, content));
     return template;
   } catch (error) {
     if (error instanceof GoTemplateError) return error;
@@ -90,7 +98,7 @@ export function compileTemplate(
   rejectUtf16(path, bytes);
   const text = bytesToText(bytes);
   const named = engine ?? (hasHandlebarsExtension(path) ? 'handlebars' : undefined);
-  const go = named === 'handlebars' ? undefined : parseGo(path, bytes, included, named === 'consul');
+  const go = named === 'handlebars' ? undefined : parseGo(path, bytes, included, named);
   const chosen = named ?? chooseEngine(text, go instanceof GoTemplate);
   let outline: TemplateOutline | undefined;
   if (chosen === 'handlebars') {

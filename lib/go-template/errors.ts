@@ -17,6 +17,31 @@ export class GoCallError extends Error {
   override name = 'GoCallError';
 }
 
+/** Thrown by a function through which the template itself rejects its input. */
+export class GoRejection extends GoCallError {
+  readonly reason: string;
+
+  /** `reason` is a byte string. */
+  constructor(reason: string) {
+    const text = Buffer.from(reason.slice(0, REASON_BYTES_MAX), 'latin1').toString('utf8');
+    super(text.replace(/\p{Cc}/gu, ' ') + (reason.length > REASON_BYTES_MAX ? '...' : ''));
+    this.reason = reason;
+  }
+}
+
+const REASON_BYTES_MAX = 1000;
+
+/** A {@link GoRejection} with its position. Unlike other errors, it may quote a stored value, unless `isLiteral`. */
+export class GoRejectedError extends GoTemplateError {
+  /** Whether the message is a string literal of the template. */
+  readonly isLiteral: boolean;
+
+  constructor(message: string, place: string | undefined, isLiteral: boolean) {
+    super(message, place);
+    this.isLiteral = isLiteral;
+  }
+}
+
 /** Returns the 1-based line and column for an offset. Columns are counted in bytes. */
 export function computePosition(source: string, offset: number): { line: number; column: number } {
   const before = source.slice(0, offset);

@@ -1,7 +1,7 @@
 /** Evaluates Go template expressions. Tracks the variables in scope, and the current node for error reporting. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { coerceArgument, coerceNil, evaluateNumberLiteral } from './arguments.ts';
-import { excerpt, GoCallError } from './errors.ts';
+import { excerpt, GoCallError, GoRejection } from './errors.ts';
 import { findMethod, getField } from './fields.ts';
 import type { ExecutionContext, GoFunction, Parameter } from './function.ts';
 import { type CommandNode, formatNode, type Operand, type Pipeline, type Statement } from './nodes.ts';
@@ -156,6 +156,7 @@ export class Evaluator<Context extends ExecutionContext> {
     try {
       return callee.run(args, this.#context);
     } catch (error) {
+      if (error instanceof GoRejection) throw error;
       throw error instanceof GoCallError ? new GoCallError(`${call.name}: ${error.message}`) : error;
     }
   }

@@ -3,7 +3,7 @@
  * executor.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
-import { computePosition, excerpt, GoCallError, GoTemplateError } from './errors.ts';
+import { computePosition, excerpt, GoCallError, GoRejectedError, GoRejection, GoTemplateError } from './errors.ts';
 import { Evaluator } from './evaluator.ts';
 import type { ExecutionContext, GoFunction } from './function.ts';
 import { formatNode, type Statement } from './nodes.ts';
@@ -88,12 +88,19 @@ export class Executor<Context extends ExecutionContext> {
       this.#evaluator.node = outer.node;
       return output;
     } catch (error) {
+      if (error instanceof GoRejection) throw this.#createRejection(error);
       if (error instanceof GoCallError) throw this.#createError(error.message);
       // V8 throws a RangeError for a stack overflow and for a string that is too long.
       if (error instanceof RangeError)
         throw this.#createError('the template is nested too deeply or creates a string that is too long');
       throw error;
     }
+  }
+
+  #createRejection({ message, reason }: GoRejection): GoRejectedError {
+    const literals = [`"${reason.replace(/["\\]/g, '\\$&')}"`, `\`${reason}\``];
+    const isLiteral = literals.some((literal) => this.#template.source.includes(literal));
+    return new GoRejectedError(message, this.#createError(message).place, isLiteral);
   }
 
   #createError(message: string): GoTemplateError {

@@ -61,7 +61,7 @@ function quote(text: ByteString): ByteString {
 }
 
 /** Returns a struct's or map's entries in Go's order, or undefined for any other value. */
-function getObjectEntries(value: GoValue): [ByteString, GoValue][] | undefined {
+export function getObjectEntries(value: GoValue): [ByteString, GoValue][] | undefined {
   if (value instanceof GoStruct) return [...value.fields];
   if (value instanceof GoMap && !value.isNil) return value.sortedKeys().map((key) => [key, value.entries.get(key)]);
   return undefined;

@@ -4,6 +4,7 @@
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { isNameRune, runeAt } from '../text/runes.ts';
+import { excerpt } from './errors.ts';
 
 export type TokenKind =
   | 'text'
@@ -37,6 +38,14 @@ export interface LexerToken {
   readonly at: number;
 }
 
+/** The non-empty strings that open and close an action. */
+export interface Delimiters {
+  readonly left: ByteString;
+  readonly right: ByteString;
+}
+
+export const DEFAULT_DELIMITERS: Delimiters = { left: '{{', right: '}}' };
+
 const KEYWORDS = new Set('block break continue define else end if range template with'.split(' '));
 const SINGLE_CHAR_TOKENS: Readonly<Record<string, TokenKind>> = {
   '=': 'assign',
@@ -50,9 +59,13 @@ const NUMBER =
 class Lexer {
   readonly #source: ByteString;
   readonly #tokens: LexerToken[] = [];
+  readonly #left: ByteString;
+  readonly #right: ByteString;
   #offset = 0;
 
-  constructor(source: ByteString) {
+  constructor(source: ByteString, { left, right }: Delimiters) {
+    this.#left = left;
+    this.#right = right;
     this.#source = source;
   }
 
@@ -81,16 +94,17 @@ class Lexer {
   #lexText(): boolean {
     const source = this.#source;
     for (;;) {
-      const open = source.indexOf('{{', this.#offset);
-      const hasTrimMarker = open >= 0 && /^-[ \t\r\n]/.test(source.slice(open + 2, open + 4));
+      const open = source.indexOf(this.#left, this.#offset);
+      const afterOpen = open + this.#left.length;
+      const hasTrimMarker = open >= 0 && /^-[ \t\r\n]/.test(source.slice(afterOpen, afterOpen + 2));
       let end = open < 0 ? source.length : open;
       while (hasTrimMarker && end > this.#offset && /[ \t\r\n]/.test(source[end - 1]!)) end--;
       if (end > this.#offset) this.#push('text', source.slice(this.#offset, end), this.#offset);
       if (open < 0) return false;
       this.#offset = open;
-      const inside = open + (hasTrimMarker ? 4 : 2);
+      const inside = afterOpen + (hasTrimMarker ? 2 : 0);
       if (!source.startsWith('/*', inside)) {
-        this.#take('open', 2);
+        this.#take('open', this.#left.length);
         this.#offset = inside;
         return true;
       }
@@ -102,23 +116,25 @@ class Lexer {
     const end = this.#source.indexOf('*/', start + 2);
     if (end < 0) return this.#fail('unclosed comment', start);
     this.#offset = end + 2;
-    if (this.#matchCloseDelimiter() === 0) return this.#fail('expected "}}" immediately after the comment', start);
+    if (this.#matchCloseDelimiter() === 0)
+      return this.#fail(`expected "${excerpt(this.#right)}" immediately after the comment`, start);
     this.#skipCloseDelimiter();
     return true;
   }
 
   /** Returns the length of a `}}` or ` -}}` at the current position, or 0 if there is none. */
   #matchCloseDelimiter(): number {
-    if (this.#source.startsWith('}}', this.#offset)) return 2;
-    return /[ \t\r\n]/.test(this.#source[this.#offset] ?? '') && this.#source.startsWith('-}}', this.#offset + 1)
-      ? 4
+    if (this.#source.startsWith(this.#right, this.#offset)) return this.#right.length;
+    return /[ \t\r\n]/.test(this.#source[this.#offset] ?? '') &&
+      this.#source.startsWith(`-${this.#right}`, this.#offset + 1)
+      ? this.#right.length + 2
       : 0;
   }
 
   #skipCloseDelimiter(): void {
     const length = this.#matchCloseDelimiter();
     this.#offset += length;
-    while (length === 4 && /[ \t\r\n]/.test(this.#source[this.#offset] ?? '')) this.#offset++;
+    while (length > this.#right.length && /[ \t\r\n]/.test(this.#source[this.#offset] ?? '')) this.#offset++;
   }
 
   /** Reads everything up to `}}`. Returns false after an error. */
@@ -134,7 +150,7 @@ class Lexer {
       }
     }
     if (parens > 0) return this.#fail('unclosed "("');
-    this.#push('close', '}}', this.#offset + this.#matchCloseDelimiter() - 2);
+    this.#push('close', this.#right, this.#offset + this.#matchCloseDelimiter() - this.#right.length);
     this.#skipCloseDelimiter();
     return true;
   }
@@ -142,7 +158,7 @@ class Lexer {
   #lexInsideAction(): boolean {
     const source = this.#source;
     const char = source[this.#offset];
-    if (char === undefined) return this.#fail('unclosed action: "}}" is missing');
+    if (char === undefined) return this.#fail(`unclosed action: "${excerpt(this.#right)}" is missing`);
     if (/[ \t\r\n]/.test(char)) return this.#lexSpace();
     if (char === ':') return source[this.#offset + 1] === '=' ? this.#take('declare', 2) : this.#fail('expected ":="');
     if (SINGLE_CHAR_TOKENS[char] !== undefined) return this.#take(SINGLE_CHAR_TOKENS[char], 1);
@@ -163,7 +179,7 @@ class Lexer {
     let end = this.#offset;
     while (/[ \t\r\n]/.test(this.#source[end] ?? '')) end++;
     // The last space belongs to a trim marker.
-    if (this.#source.startsWith('-}}', end)) end--;
+    if (this.#source.startsWith(`-${this.#right}`, end)) end--;
     return this.#take('space', end - this.#offset);
   }
 
@@ -202,7 +218,7 @@ class Lexer {
       if (!isNameRune(code)) break;
       end += width;
     }
-    if (end < source.length && !/[ \t\r\n.,|:()]/.test(source[end]!) && !source.startsWith('}}', end)) {
+    if (end < source.length && !/[ \t\r\n.,|:()]/.test(source[end]!) && !source.startsWith(this.#right, end)) {
       return this.#fail('unexpected character after an identifier', end);
     }
     const length = end - this.#offset;
@@ -216,6 +232,6 @@ class Lexer {
 }
 
 /** Returns all tokens. The last one is `end of file` or `error`. */
-export function lex(source: ByteString): LexerToken[] {
-  return new Lexer(source).run();
+export function lex(source: ByteString, delimiters: Delimiters = DEFAULT_DELIMITERS): LexerToken[] {
+  return new Lexer(source, delimiters).run();
 }

@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { computePosition, excerpt, GoTemplateError } from './errors.ts';
-import { type LexerToken, lex, type TokenKind } from './lexer.ts';
+import { type Delimiters, type LexerToken, lex, type TokenKind } from './lexer.ts';
 import { parseCharacter, parseNumber, unquoteString } from './literals.ts';
 import type { CommandNode, Operand, Pipeline, Statement } from './nodes.ts';
 
@@ -19,6 +19,7 @@ export interface ParserOptions {
   readonly file: string;
   /** The name by which `{{template}}` can invoke the file itself. */
   readonly name: ByteString;
+  readonly delimiters?: Delimiters | undefined;
   /** Returns undefined if the function exists. Otherwise returns a suffix for the error message, which may be empty. */
   describeMissingFunction(name: string): string | undefined;
 }
@@ -59,7 +60,7 @@ class Parser {
   constructor(source: ByteString, options: ParserOptions) {
     this.#source = source;
     this.#options = options;
-    this.#tokens = lex(source);
+    this.#tokens = lex(source, options.delimiters);
   }
 
   parse(): ParsedTemplates {

@@ -175,6 +175,7 @@ export const consulHelpers: Readonly<Record<string, RenderFunction>> = {
   parseJSON: defineParser(new GoMap(new Map()), (text, context) => call('fromJson', [text], context)),
   toJSON: sharedFunctions.toJson!,
   toJSONPretty: sharedFunctions.toPrettyJson!,
+  toYAML: sharedFunctions.toYaml!,
   sha256Hex: sharedFunctions.sha256sum!,
   subtract: defineArithmetic(
     (a, b) => wrapInt(a - b),

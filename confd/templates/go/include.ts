@@ -4,19 +4,23 @@
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
+import { DEFAULT_DELIMITERS, type Delimiters } from '../../../lib/go-template/lexer.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { RenderFunction } from './render-context.ts';
 
 /** Maximum depth of nested includes. */
 export const INCLUDE_DEPTH_MAX = 10;
 
-const ACTION_PATTERN = /\{\{[\s\S]*?\}\}/g;
 const INCLUDE_CALL_PATTERN = /\binclude\s+(?:"([^"\\\n]*)"|`([^`]*)`)/g;
 
 /** Returns the names of the files that a template includes. Searches the text, whose language is not known yet. */
-export function findIncludedFiles(text: string): string[] {
+export function findIncludedFiles(text: string, { left, right }: Delimiters = DEFAULT_DELIMITERS): string[] {
   if (!text.includes('include')) return [];
-  return [...text.matchAll(ACTION_PATTERN)].flatMap(([action]) =>
+  const actions = new RegExp(
+    `${RegExp.escape(byteStringToText(left))}.*?${RegExp.escape(byteStringToText(right))}`,
+    'gs',
+  );
+  return [...text.matchAll(actions)].flatMap(([action]) =>
     [...action.matchAll(INCLUDE_CALL_PATTERN)].map(([, quoted, raw]) => quoted ?? raw!),
   );
 }

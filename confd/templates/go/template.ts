@@ -7,6 +7,7 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { Budget } from '../../../lib/go-template/budget.ts';
 import { GoCallError } from '../../../lib/go-template/errors.ts';
 import { type ExecutableTemplate, Executor } from '../../../lib/go-template/executor.ts';
+import type { Delimiters } from '../../../lib/go-template/lexer.ts';
 import { outlineStatements, type TemplateOutline } from '../../../lib/go-template/outline.ts';
 import { parseTemplates } from '../../../lib/go-template/parser.ts';
 import { createKvPair, type GoValue } from '../../../lib/go-template/values.ts';
@@ -33,14 +34,20 @@ export class GoTemplate {
    * `file` is the name to use in error messages. Throws {@link GoTemplateError} with the line and column if the
    * template is invalid.
    */
-  constructor(file: string, source: ByteString, includes: Includes = new Map(), prefersConsul = false) {
+  constructor(
+    file: string,
+    source: ByteString,
+    includes: Includes = new Map(),
+    prefersConsul = false,
+    delimiters?: Delimiters,
+  ) {
     const name = textToByteString(basename(file));
     const called = new Set<string>();
     const recordCall = (functionName: string): string | undefined => {
       called.add(functionName);
       return describeMissingFunction(functionName);
     };
-    const templates = parseTemplates(source, { file, name, describeMissingFunction: recordCall });
+    const templates = parseTemplates(source, { file, name, delimiters, describeMissingFunction: recordCall });
     this.#template = { file, name, source, templates, functions: chooseFunctions(file, called, prefersConsul) };
     this.#includes = includes;
   }

@@ -1,18 +1,19 @@
 /**
- * Functions added by confd's maintained fork, with the same names, argument order and results. The value to process
- * comes last, so that it can be piped.
+ * Functions of confd's maintained fork and of Helm, with the same names, argument order and results. The value to
+ * process comes last, so that it can be piped.
  */
 import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { Budget } from '../../../lib/go-template/budget.ts';
-import { GoCallError } from '../../../lib/go-template/errors.ts';
+import { GoCallError, GoRejection } from '../../../lib/go-template/errors.ts';
 import { defineStringFunction } from '../../../lib/go-template/function.ts';
 import { parseAnyJson, writeJson } from '../../../lib/go-template/json.ts';
 import { findFirstMatch, PatternError, replacePattern } from '../../../lib/go-template/pattern.ts';
 import { print } from '../../../lib/go-template/printf.ts';
 import { quoteString } from '../../../lib/go-template/quote.ts';
 import { GoList, GoMap, GoStruct, type GoValue, getTypeName, isTrue } from '../../../lib/go-template/values.ts';
+import { writeYaml } from '../../../lib/go-template/yaml.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { SPACE, toLower, toUpper } from '../../../lib/text/runes.ts';
 import { createMap } from './confd-functions.ts';
@@ -48,6 +49,10 @@ function createList(items: GoValue[], budget: Budget): GoList {
 function ternary(yes: GoValue, no: GoValue, condition: GoValue): GoValue {
   if (typeof condition !== 'boolean') throw new GoCallError('the condition must be a boolean');
   return condition ? yes : no;
+}
+
+function reject(reason: ByteString): never {
+  throw new GoRejection(reason);
 }
 
 function repeat(count: bigint, text: ByteString, budget: Budget): ByteString {
@@ -135,9 +140,15 @@ export const utilityFunctions: Readonly<Record<string, RenderFunction>> = {
   ternary: { parameters: ['any', 'any', 'any'], run: ([yes, no, condition]) => ternary(yes, no, condition) },
   coalesce: { parameters: [], variadic: 'any', run: (values) => values.find((value) => !isEmpty(value)) ?? null },
   empty: { parameters: ['any'], run: ([value]) => isEmpty(value) },
+  fail: defineStringFunction(1, reject),
+  required: {
+    parameters: ['string', 'any'],
+    run: ([reason, value]) => ((value ?? '') === '' ? reject(reason as ByteString) : value),
+  },
 
   toJson: { parameters: ['any'], run: ([value], { budget }) => writeJson(value, budget) },
   toPrettyJson: { parameters: ['any'], run: ([value], { budget }) => writeJson(value, budget, '  ') },
+  toYaml: { parameters: ['any'], run: ([value], { budget }) => writeYaml(value, budget) },
   fromJson: { parameters: ['string'], run: ([text], { budget }) => parseAnyJson(text as ByteString, budget) },
 
   indent: {

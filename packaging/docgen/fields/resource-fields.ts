@@ -122,6 +122,13 @@ const template: FieldDescriptions<typeof shape> = {
     fallback: "Detected from the template's name and content",
     description: 'The template language.',
   },
+  left_delimiter: {
+    type: 'string',
+    fallback: '`{{`',
+    description: `Opens an action, for a file that contains \`{{\` itself. Setting either delimiter selects Go
+      templates, and also applies to included files. Cannot be combined with \`proxy\`.`,
+  },
+  right_delimiter: { type: 'string', fallback: '`}}`', description: 'Closes an action.' },
   keys: {
     type: 'list of strings',
     description: `The key paths that the template can read. The log and \`--check-config\` report reads outside these

@@ -2,7 +2,7 @@
 import { type FunctionGroup, inBoth, inCtmpl, inEach, inGo } from './function.ts';
 
 export const JSON_FUNCTIONS: FunctionGroup = {
-  title: 'JSON',
+  title: 'JSON and YAML',
   functions: {
     json: {
       parameters: 'TEXT',
@@ -56,6 +56,19 @@ export const JSON_FUNCTIONS: FunctionGroup = {
       returns: 'string',
       description: "consul-template's name for `toPrettyJson`.",
       example: inGo('{{list 80 | toJSONPretty}}', '[\n  80\n]'),
+    },
+    toYaml: {
+      parameters: 'VALUE',
+      returns: 'string',
+      description: `Encodes a value as YAML, with sorted keys and no final newline. A string is quoted if YAML would
+        read it as another type, or if it has several lines.`,
+      example: inGo('{{dict "port" 80 "tls" "no" | toYaml}}', 'port: 80\ntls: "no"'),
+    },
+    toYAML: {
+      parameters: 'VALUE',
+      returns: 'string',
+      description: "consul-template's name for `toYaml`.",
+      example: inGo('{{tree "db" | explode | toYAML}}', 'host: db.internal\nport: "5432"'),
     },
   },
 };

@@ -82,6 +82,18 @@ export const LOGIC: FunctionGroup = {
         in Handlebars.`,
       example: inBoth('{{coalesce "" (getenv "REGION") "us"}}', 'eu'),
     },
+    fail: {
+      parameters: 'MESSAGE',
+      returns: 'nothing',
+      description: 'Fails the render with the message, so that the file keeps its content.',
+      example: inGo('{{if not (exists "/db/host")}}{{fail "set /db/host"}}{{end}}ok', 'ok'),
+    },
+    required: {
+      parameters: 'MESSAGE VALUE',
+      returns: 'any',
+      description: 'Returns the value. If it is missing, nil or an empty string, fails like `fail`.',
+      example: inGo('{{getv "/db/host" "" | required "set /db/host"}}', 'db.internal'),
+    },
     ternary: {
       parameters: 'YES NO CONDITION',
       returns: 'any',
