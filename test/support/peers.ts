@@ -14,6 +14,8 @@ const DEBIAN_PACKAGES = {
   certbot: 'certbot',
   openssl: 'openssl',
   'redis-server': 'redis-server',
+  postgres: 'postgresql',
+  pgbouncer: 'pgbouncer',
   dockerd: 'docker.io',
   docker: 'docker.io',
   jq: 'jq',
@@ -71,6 +73,8 @@ function formatMissingMessage(peer: Peer): string {
 
 /** Debian's Python modules are not on the PATH. */
 const PYTHON_MODULES = '/usr/lib/python3/dist-packages';
+/** Neither is PostgreSQL's server. These are the versions of Debian 12 and 13. */
+const POSTGRES_DIRECTORIES = ['/usr/lib/postgresql/15/bin', '/usr/lib/postgresql/17/bin'];
 const VITEPRESS = fileURLToPath(
   new URL('../../packaging/site/node_modules/vitepress/bin/vitepress.js', import.meta.url),
 );
@@ -93,7 +97,7 @@ function locatePeer(peer: Peer): string | undefined {
   if (peer === 'vitepress') return [VITEPRESS].find((path) => existsSync(path));
   if (peer === 'consul.py') return [`${PYTHON_MODULES}/consul`].find((path) => existsSync(path));
   const names = PROGRAM_NAMES[peer] ?? [peer];
-  const directories = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin'];
+  const directories = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin', ...POSTGRES_DIRECTORIES];
   return names.flatMap((name) => directories.map((directory) => resolve(directory, name))).find(isExecutable);
 }
 
