@@ -139,8 +139,8 @@ async function execute(
   const exit = await Promise.race([child.ended, waitForAbort(context.io.signal), stoppedForLoss]);
   if (lost.aborted) {
     await stoppedForLoss;
-    const error = new CommandError(`lost the lock and stopped the command: ${(lost.reason as Error).message}`);
-    error.hint = 'the command may not have finished its work; to outlast longer outages of the store, raise --ttl';
+    const error = new CommandError(`lost the lock and stopped the command:\n  ${(lost.reason as Error).message}`);
+    error.hint = 'its work may be unfinished; to outlast longer outages, raise --ttl';
     throw error;
   }
   // The lock stays held until the command is gone.

@@ -58,7 +58,7 @@ it('stops the whole process tree before the next holder starts when the store is
   const { code, stdout, stderr } = await result;
   expect(code).toBe(1);
   expect(stdout).toContain('terminated');
-  expect(stderr).toContain('Error: lost the lock and stopped the command: the lease was not renewed');
+  expect(stderr).toContain('Error: lost the lock and stopped the command:\n  the lease was not renewed');
 });
 
 it('keeps the lock after an interrupt until the command is gone', async () => {
