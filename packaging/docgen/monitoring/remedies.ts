@@ -14,7 +14,8 @@ export const KEY_REMEDIES = {
   ConditionFailed: 'The key has changed; reread it.',
   Compacted: 'Reread the keys and watch from the new revision.',
   FutureRev: 'The revision is probably from another cluster.',
-  NoSpace: '[Compact history](../operations.md#manage-space) or [free disk space](../recovery.md#the-disk-is-full).',
+  NoSpace:
+    '[Delete keys, raise the quota](../operations.md#manage-space) or [free disk space](../recovery.md#the-disk-is-full).',
   RequestTooLarge: 'Send less data or raise `--max-request-bytes`.',
   RequestTooManyRequests: 'The member is overloaded or throttling failed logins. Retry with backoff.',
   InvalidClientAPIVersion: 'Send the `client-api-version` metadata as valid UTF-8, or omit it.',
