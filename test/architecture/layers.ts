@@ -88,7 +88,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'lib/http': [...BASIC_LIBRARIES],
   // Strings that may contain arbitrary bytes, with Go's string semantics.
   'lib/text': ['core/util'],
-  'lib/go-template': ['lib/host/cpu-time.ts', 'lib/text', 'core/util'],
+  'lib/go-template': ['lib/host/cpu-time.ts', 'lib/formats/yaml-package.ts', 'lib/text', 'core/util'],
   // User-authored formats shared by all commands: YAML, TOML and JSON.
   'lib/formats': ['lib/text', ...BASIC_LIBRARIES, 'core/util'],
   'lib/formats/schema': ['lib/formats', 'core/util'],
@@ -530,6 +530,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'model',
     'lib/flags',
     'lib/formats',
+    'lib/text',
     ...BASIC_LIBRARIES,
     'lib/process',
     'core/util',

@@ -2,13 +2,13 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { HistoryGrowth, SAMPLES_MAX } from '../../../core/mvcc/history-growth.ts';
 
-it('finds a revision that frees enough and little more, with a bounded number of samples', () => {
+it('finds a revision that frees enough and little more, with a bounded number of samples', async () => {
   const phase = fc.record({
     writes: fc.integer({ min: 1, max: 3 * SAMPLES_MAX }),
     bytes: fc.constantFrom(1, 40, 5000),
     percent: fc.integer({ min: 1, max: 90 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(phase, { minLength: 1, maxLength: 6 }), (phases) => {
       const growth = new HistoryGrowth();
       /** The bytes that had become history by each revision. */

@@ -12,7 +12,7 @@ it('lays out YAML as consul-template does', () => {
   );
 });
 
-it('writes values that YAML 1.1 and 1.2 both read back unchanged', () => {
+it('writes values that YAML 1.1 and 1.2 both read back unchanged', async () => {
   const tricky = fc.constantFrom(
     'no',
     'on',
@@ -30,7 +30,7 @@ it('writes values that YAML 1.1 and 1.2 both read back unchanged', () => {
   );
   const text = fc.oneof(tricky, fc.string());
   const value = fc.oneof(text, fc.integer(), fc.boolean(), fc.array(text));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(text, value), (data) => {
       const json = JSON.stringify(data);
       const budget = new Budget();
