@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { runConfd } from '../../../confd/cli/cli.ts';
 import { createRecordingLog } from '../../registrator/store.ts';
+import { requirePeers } from '../../support/peers.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
 describe('a rejected template edit after a restart', () => {
@@ -12,11 +13,11 @@ describe('a rejected template edit after a restart', () => {
   const listSaved = () => readdir(join(fixture.directory, '.state/targets')).catch(() => []);
 
   async function confd(...flags: string[]) {
-    let output = '';
+    const printed: string[] = [];
     const log = createRecordingLog();
-    const io = { environment: {}, client: fixture.client, log, print: (text: string) => void (output += text) };
+    const io = { environment: {}, client: fixture.client, log, print: (text: string) => void printed.push(text) };
     const code = await runConfd(['--confdir', fixture.directory, ...flags], new AbortController().signal, io);
-    return { code, output, lines: log.lines };
+    return { code, output: printed.join(''), lines: log.lines };
   }
 
   beforeEach(async () => {
@@ -76,6 +77,18 @@ describe('a rejected template edit after a restart', () => {
     await fixture.writeTemplate('part', list('wbe'));
     await register('web', 'b');
     expect([(await confd('--onetime')).code, fixture.read('x')]).toEqual([1, 'é list: a b']);
+  });
+
+  it("falls back to the user's template of a proxy", async (context) => {
+    requirePeers(context, 'haproxy');
+    await fixture.writeResource('x', '[template]\nsrc = "routes.tmpl"\ndest = "OUT/x"\nproxy = "haproxy"');
+    await fixture.writeTemplate('routes.tmpl', `own ${list('web')}`);
+    expect([(await confd('--onetime')).code, fixture.read('x')]).toEqual([0, 'own list: a']);
+    await register('web', 'b');
+    for (const edit of ['{{range', list('wbe')]) {
+      await fixture.writeTemplate('routes.tmpl', edit);
+      expect([(await confd('--onetime')).code, fixture.read('x')]).toEqual([1, 'own list: a b']);
+    }
   });
 
   it('is applied with --allow-empty-services', async () => {
