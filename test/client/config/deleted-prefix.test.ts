@@ -8,10 +8,10 @@ let client: RosterClient;
 
 beforeAll(async () => {
   store = await startEmbedded();
-  client = await connect({ endpoints: [store.endpoint] });
+  client = connect({ endpoints: [store.endpoint] });
 });
 afterAll(async () => {
-  await client.close();
+  client.close();
   await store.stop();
 });
 
