@@ -10,3 +10,14 @@ export const ENCRYPTED_PATTERN = new RegExp(`${SEALED_PATTERN.source}|\\{cipher\
 
 /** Whether a value contains a `sealed(...)` secret or a Spring ciphertext. */
 export const containsCiphertext = (text: string): boolean => text.search(ENCRYPTED_PATTERN) >= 0;
+
+const ENCRYPTED_LINE_PATTERN = new RegExp(`^(?:${ENCRYPTED_PATTERN.source})\\r?\\n$`);
+
+/**
+ * For the contents of a file or of standard input. `config encrypt` and editors end the line, and readers would append
+ * that newline to the secret.
+ */
+export function trimEncryptedLine(content: Uint8Array): Uint8Array {
+  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(content);
+  return ENCRYPTED_LINE_PATTERN.test(text) ? content.subarray(0, text.trimEnd().length) : content;
+}

@@ -3,6 +3,7 @@ import { type Command, Option } from 'commander';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { detectFormat } from '../../../lib/formats/detect-format.ts';
 import { DOCUMENT_SUFFIX, detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
+import { trimEncryptedLine } from '../../../model/config/encrypted-value.ts';
 import type { DesiredEntry } from '../../changes/changes.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
@@ -98,7 +99,7 @@ async function* mapFiles(
       );
     }
     if (flatten && detectDocumentFormat(path) !== undefined) warn(`${path}: the whole file is stored as one key`);
-    yield { key, value: trim ? trimTrailingNewline(value) : value, path };
+    yield { key, value: trim ? trimTrailingNewline(value) : trimEncryptedLine(value), path };
   }
 }
 

@@ -1,4 +1,5 @@
 /** The v2 commands for keys and directories: set, mk, mkdir, setdir, update, updatedir, get, ls, rm, rmdir. */
+import { trimEncryptedLine } from '../../../model/config/encrypted-value.ts';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { bytesToText } from '../../../lib/text/byte-text.ts';
@@ -143,7 +144,7 @@ async function write(
   query: Record<string, string>,
 ): Promise<void> {
   const key = requireKey(args);
-  const value = args[1] ?? expectText(bytesToText(await buffer(context.io.stdin)));
+  const value = args[1] ?? expectText(bytesToText(trimEncryptedLine(await buffer(context.io.stdin))));
   if (args[1] === undefined && value === '') throw badArgumentsError('value required');
   const form = { value, ...nonZeroParam('ttl', ttl) };
   printEvent(context, await callKeys(context, { method, path: keyPath(key), query, form }));

@@ -9,6 +9,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { createDefaultMessage } from '../../../core/wire/binary.ts';
 import { RangeResponse } from '../../../core/wire/messages.ts';
 import { sleep } from '../../../lib/async/wait.ts';
+import { trimEncryptedLine } from '../../../model/config/encrypted-value.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
 import { createIntegerParser } from '../../input/numbers.ts';
@@ -73,7 +74,7 @@ async function put(context: Context, args: readonly string[], flags: PutCommandF
     throw new CommandError('`--ttl` and `--lease` cannot be set at the same time, choose one', Exit.BAD_ARGUMENTS);
   }
   if (args.length === 1 && !flags.ignoreValue) {
-    request.value = await buffer(context.io.stdin);
+    request.value = trimEncryptedLine(await buffer(context.io.stdin));
     // As in etcdctl, empty standard input means that no value was given. `put KEY ''` writes an empty value.
     if (request.value.length === 0) throw new CommandError(PUT_USAGE_MESSAGE, Exit.BAD_ARGUMENTS);
   }
