@@ -3,6 +3,7 @@
 import { extractSchemaPrefix } from '../../lib/formats/schema/rejection.ts';
 import { type CanarySelector, selectCanaries } from '../../model/releases/canary.ts';
 import {
+  applyChanges,
   type Edits,
   type Plan,
   type PlannedChange,
@@ -21,7 +22,7 @@ import {
 import type { Configuration } from '../../model/releases/reader.ts';
 import { type Release, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
 import { type CanaryState, getNextRelease } from '../../model/releases/state.ts';
-import { withFailedRelease } from '../../model/rollout-status/failed-release.ts';
+import { readFailedValues, withFailedRelease } from '../../model/rollout-status/failed-release.ts';
 import { LAYERS_KEYWORD } from '../../model/schemas/release-check.ts';
 import { formatSchemaKey } from '../../model/schemas/schema.ts';
 import { haltSource } from '../fleet/halt-source.ts';
@@ -48,6 +49,7 @@ export function publishEdits(
 ): Promise<void> {
   return submitPublication(message, async () => {
     const { changes } = planEdits(configuration, edits);
+    await assertNotFailed(configuration, changes);
     const draft = { changes, message, by: getAuthor() };
     if (selector === undefined) {
       const publication = await recordFailure(configuration, prepareRelease(configuration, draft));
@@ -69,6 +71,7 @@ export function rollBack(
 ): Promise<void> {
   const prepare = async () => {
     const changes = requireNoConflicts(configuration, planRollback(configuration, source.record, { force }));
+    if (!force) await assertNotFailed(configuration, changes);
     const draft = { changes, message, by: getAuthor(), source };
     const publication = await recordFailure(configuration, prepareRelease(configuration, draft));
     if (publication.batches !== undefined) onProgress?.({ written: 0, total: changes.length });
@@ -113,6 +116,25 @@ export function abortCanary(
     assertCanary(configuration, number);
     return prepareAbort(configuration, record);
   });
+}
+
+/** Returns undefined unless the changes would publish values that have already failed. */
+export async function describeFailedValues(
+  configuration: Configuration,
+  changes: readonly PlannedChange[],
+): Promise<string | undefined> {
+  const values = applyChanges(configuration, changes);
+  const failed = await readFailedValues(new ConsoleStore(), haltSource, configuration, values);
+  if (failed === undefined) return undefined;
+  const keys = formatKeys(failed.keys, configuration.prefix);
+  return t('Release {n} failed with the same changes to {keys}.', { n: failed.release, keys });
+}
+
+async function assertNotFailed(configuration: Configuration, changes: readonly PlannedChange[]): Promise<void> {
+  const error = await describeFailedValues(configuration, changes);
+  if (error === undefined) return;
+  const hint = t('Correct the values, or publish them with rosterctl config publish --force.');
+  throw new ResponseError(412, { error, hint });
 }
 
 /** For the publications that replace the stable release. */

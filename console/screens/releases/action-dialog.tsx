@@ -26,7 +26,14 @@ import {
 } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { formatKeys } from '../../releases/format.ts';
-import { abortCanary, type PublishProgress, promoteCanary, publishEdits, rollBack } from '../../releases/publish.ts';
+import {
+  abortCanary,
+  describeFailedValues,
+  type PublishProgress,
+  promoteCanary,
+  publishEdits,
+  rollBack,
+} from '../../releases/publish.ts';
 import { loadConfiguration, reader } from '../../releases/reader.ts';
 import { describeSchemaViolation } from '../../releases/schema-check.ts';
 import type { Bytes } from '../../store/bytes.ts';
@@ -61,6 +68,8 @@ interface Transition {
   readonly target: Release;
   /** Explains why a rollback might not match the schema. */
   readonly warning?: string | undefined;
+  /** Names the failed release whose values a rollback would publish again. */
+  readonly failure?: string | undefined;
 }
 
 /** If the plan has conflicts, the user can proceed only by forcing it, so `changes` comes from the forced plan. */
@@ -78,12 +87,13 @@ async function loadAction(prefix: Bytes, request: ReleaseActionRequest): Promise
   const record = await reader.readRelease(prefix, release);
   if (kind === 'abort') return { kind, configuration, release, record };
   if (record === undefined) throw preconditionFailed(t('Release {n} is missing or damaged.', { n: release }));
-  const action = { kind, configuration, target: { number: release, record } };
-  if (kind === 'promote' || !wasEverStable(record)) return action;
+  const transition = { kind, configuration, target: { number: release, record } };
+  if (kind === 'promote') return transition;
+  const { changes } = planAction(transition);
+  const action = { ...transition, failure: await describeFailedValues(configuration, changes) };
+  if (!wasEverStable(record)) return action;
   // Nothing may block a rollback, not even an error during validation.
-  const warning = await describeSchemaViolation(configuration, planAction(action).changes).catch(
-    (error: Error) => error.message,
-  );
+  const warning = await describeSchemaViolation(configuration, changes).catch((error: Error) => error.message);
   return { ...action, warning };
 }
 
@@ -214,6 +224,12 @@ function Preview({ action }: { action: Action }): JSX.Element {
         <p class="warn" role="alert">
           {t('Warning: {why}', { why: action.warning })}
         </p>
+      )}
+      {action.failure === undefined ? null : (
+        <label class="tick">
+          <input type="checkbox" name="force" required />
+          {t('{failure} Publish them anyway.', { failure: action.failure })}
+        </label>
       )}
       {plan.conflicts.length === 0 ? null : (
         <label class="tick">

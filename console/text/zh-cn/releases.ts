@@ -136,6 +136,10 @@ export const releases: Readonly<Record<string, string>> = {
   'Publish current values…': '发布当前值…',
   'Roll back to release {n}?': '回滚至版本 {n}？',
   'Publish the current values as a new release?': '将当前值发布为新版本？',
+  'Release {n} failed with the same changes to {keys}.': '版本 {n} 曾因对 {keys} 的相同更改而失败。',
+  'Correct the values, or publish them with rosterctl config publish --force.':
+    '请更正这些值，或使用 rosterctl config publish --force 发布。',
+  '{failure} Publish them anyway.': '{failure}仍然发布。',
   'Also overwrite drifted keys: {keys}': '同时覆盖存在配置漂移的键：{keys}',
   'There are no keys under {prefix}.': '{prefix} 下没有键。',
   '{prefix} already has releases.': '{prefix} 已有发布版本。',

@@ -49,7 +49,6 @@ export function showPlan(context: Context, prefix: ByteString, plan: Plan, flags
     return;
   }
   printChanges(context, plan, flags);
-  showDriftConflicts(context, prefix, plan, flags);
   context.print('Plan only: nothing was changed.');
 }
 

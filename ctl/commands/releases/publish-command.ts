@@ -29,7 +29,7 @@ export function addPublishCommand(config: Command, context: Context): void {
     .option('--canary <selector>', 'canary instances: a count (2), percentage (10%) or label (zone=a, instance=web-2)');
   addWaitFlags(addAutoPromoteFlags(command))
     .option('--plan', 'preview the changes; exit with code 2 if there are any')
-    .option('--force', 'overwrite drift (changes made outside a release) when publishing <prefix>@N')
+    .option('--force', 'publish values that have failed before; with <prefix>@N, also overwrite drift')
     .option('--allow-empty', 'publish an empty release of a prefix whose keys were all deleted')
     .option('--keys-only', 'hide values, which may contain secrets')
     .addHelpText(

@@ -52,6 +52,7 @@ import { formatConfigCommand } from '../rollouts/undo.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { formatNameList } from '../services/format.ts';
 import { rethrowForUser } from './errors.ts';
+import { assertNotFailed } from './failed-values.ts';
 import {
   type PrintFlags,
   type PublishOutcome,
@@ -126,6 +127,12 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     await assertMatchesSchemas(context, prefix, plan.changes.map(toPairChange), isRollback);
     if (!isAbort && plan.conflicts.length === 0 && (current.kind === 'canary' || needsRelease(current, plan)))
       await checkRelease(context, prefix, applyChanges(current, plan.changes), isRollback);
+    // A canary's values were checked when it started.
+    if (current.kind === 'stable' && needsRelease(current, plan)) {
+      const values = applyChanges(current, [...plan.changes, ...plan.conflicts]);
+      const hint = 'correct the values, or use --force to publish them again';
+      await assertNotFailed(context, current, values, { force: flags.force, hint });
+    }
     const submit = (text: string): Promise<PublishOutcome | undefined> => {
       if (current.kind === 'canary') return advanceCanary(context, current, source?.record, plan, request);
       const draft = { changes: plan.changes, message: text, by: getAuthor(context), source };
@@ -134,12 +141,12 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     let outcome: PublishOutcome | undefined;
     if (current.kind !== 'canary' && !needsRelease(current, plan))
       outcome = { kind: 'unchanged', release: getStableRelease(current) };
+    else if (plan.conflicts.length > 0) throw reportConflicts(context, current, plan, request);
     else if (flags.plan === true) {
-      if (plan.conflicts.length === 0) await warnIfDenied(context, submit(context.globals.message));
+      await warnIfDenied(context, submit(context.globals.message));
       showPlan(context, prefix, plan, flags);
       return undefined;
-    } else if (plan.conflicts.length > 0) throw reportConflicts(context, current, plan, request);
-    else {
+    } else {
       message ??= await promptForMessage(context, place);
       outcome = await submit(message);
     }

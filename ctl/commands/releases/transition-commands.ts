@@ -44,7 +44,7 @@ export function addTransitionCommands(config: Command, context: Context): void {
   const addWriteFlags = (command: Command): Command =>
     command
       .option('--plan', 'preview the changes; exit with code 2 if there are any')
-      .option('--force', 'overwrite all drift (changes made outside a release)')
+      .option('--force', 'overwrite all drift (changes made outside a release), and accept values that have failed')
       .option('--keys-only', 'hide values, which may contain secrets');
   addWriteFlags(
     add(
@@ -165,6 +165,6 @@ async function findRollbackTarget(context: Context, { prefix, record }: Released
     `every earlier release of ${formatDisplayKey(prefix)} has failed or is incomplete`,
     Exit.INVALID_INPUT,
   );
-  failure.hint = `choose one with --to N; see rosterctl history ${shellQuoteKey(prefix)}`;
+  failure.hint = `choose one with --to N --force; see rosterctl history ${shellQuoteKey(prefix)}`;
   throw failure;
 }

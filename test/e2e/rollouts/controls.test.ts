@@ -35,11 +35,15 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
       fleet.setFault(pool, 'crashing');
       expect((await fleet.publish(pool, '--wait')).stderr).toContain('exited with status 3');
     }
+    const unrelated = await fleet.ctl(`config publish ${PREFIX} other=1 -m Unrelated`);
+    expect(unrelated).toMatchObject({ code: 1, stderr: expect.stringContaining('release 5 of /config/web/ failed') });
     await fleet.ctlOk(`config pause ${PREFIX}`);
     const rollback = await fleet.ctl(`config rollback ${PREFIX} --wait`);
     expect(rollback).toMatchObject({ code: 0, stderr: expect.stringContaining('Skipping release 4, which failed.') });
     expect(await fleet.status()).toBe('Release 6: running on 2 of 2 instances.\n');
     expect(await fleet.fetchServedValues()).toEqual(['30', '30']);
+
+    expect((await fleet.publish('40')).stderr).toContain('release 4 of /config/web/ failed');
 
     // A halt that drift has caused does not count against the release.
     await fleet.ctlOk(`put ${PREFIX}pool 40`);
