@@ -1,6 +1,6 @@
 /**
  * Decides what `rosterctl apply` changes by comparing the directory, the store and the ownership records from the last
- * run. Any key that another client has modified since that run is a conflict.
+ * run. Any key that another client has modified since that run is a conflict, until conflicts.ts settles it.
  */
 import type { KeyValue } from '../../../client/index.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -8,9 +8,17 @@ import { computeChange, type DesiredEntry, type KeyEdit } from '../../changes/ch
 import type { Conflict } from '../../changes/conflicts.ts';
 import { hashValue, type OwnershipRecord, type OwnershipStore } from './ownership.ts';
 
+export interface ApplyConflict extends Conflict {
+  /** Another client's edit, a rollback of this same change, or a key from another directory. */
+  kind: 'edit' | 'rollback' | 'source';
+  /** The release and the author behind the conflict, if known. */
+  release?: number | undefined;
+  by?: string | undefined;
+}
+
 export interface ApplyPlan {
   changes: KeyEdit[];
-  conflicts: Conflict[];
+  conflicts: ApplyConflict[];
   /** Ownership record updates for keys that are themselves unchanged. */
   records: KeyEdit[];
   /** Keys written by `apply` whose ownership record is being removed. */
@@ -32,8 +40,6 @@ export interface ApplyPlanInput {
   shouldPrune: (pair: KeyValue) => boolean;
   /** Whether an extra key, such as an additional list item, would change how readers interpret the desired keys. */
   contradicts: (pair: KeyValue) => boolean;
-  /** Applies conflicting changes instead of reporting them. */
-  force: boolean;
 }
 
 export function computeApplyPlan({
@@ -43,7 +49,6 @@ export function computeApplyPlan({
   ownership,
   shouldPrune,
   contradicts,
-  force,
 }: ApplyPlanInput): ApplyPlan {
   const decision: ApplyPlan = {
     changes: [],
@@ -55,8 +60,8 @@ export function computeApplyPlan({
     unmanagedCount: 0,
   };
   const add = (change: KeyEdit, conflictReason: string | undefined) => {
-    if (conflictReason === undefined || force) decision.changes.push(change);
-    else decision.conflicts.push({ change, why: conflictReason });
+    if (conflictReason === undefined) decision.changes.push(change);
+    else decision.conflicts.push({ kind: 'edit', change, why: conflictReason });
   };
   for (const pair of wanted) {
     const { key, value } = pair;
@@ -93,7 +98,6 @@ export function computeApplyPlan({
       decision.records.push(ownership.buildRecordChange(key, record, undefined));
     }
   }
-  decision.changes.sort((a, b) => (a.key < b.key ? -1 : 1));
   return decision;
 }
 

@@ -5,9 +5,15 @@ import { changeToJson, formatDisplayKey } from '../../changes/change-format.ts';
 import { showConflicts } from '../../changes/conflicts.ts';
 import { type PlanDisplayFlags, pluralize, showPlan } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { type PublishOutcome, showOutcome } from '../releases/outcome.ts';
-import type { ApplyPlan } from './apply-plan.ts';
+import type { ApplyConflict, ApplyPlan } from './apply-plan.ts';
+
+function describeConflict({ why, release, by }: ApplyConflict): string {
+  const origin = [by && `by ${sanitizeForTerminal(by)}`, release && `in release ${release}`].filter(Boolean);
+  return origin.length === 0 ? why : `${why} (${origin.join(' ')})`;
+}
 
 export class ApplyOutput {
   readonly #context: Context;
@@ -38,7 +44,8 @@ export class ApplyOutput {
     }
     const plan = { keys: changes.length + unchanged, steps: () => [{ changes, unchanged }], notes: () => notes };
     await showPlan(this.#context, plan, this.#flags);
-    showConflicts(this.#context, conflicts, this.#flags);
+    const described = conflicts.map((conflict) => ({ ...conflict, why: describeConflict(conflict) }));
+    showConflicts(this.#context, described, this.#flags);
   }
 
   /** Shows the result of a run that published no release. `text` is printed only in the simple format. */
@@ -57,9 +64,11 @@ export class ApplyOutput {
   #printJson(release: number | null, canary: readonly string[]): void {
     const { keysOnly } = this.#flags;
     const changes = this.#plan.changes.map((change) => changeToJson(change, keysOnly));
-    const conflicts = this.#plan.conflicts.map(({ change, why }) => ({
+    const conflicts = this.#plan.conflicts.map(({ change, why, release, by }) => ({
       ...changeToJson(change, keysOnly),
       reason: why,
+      release,
+      by,
     }));
     const prefix = encodeJsonKey(byteStringToText(this.#prefix));
     this.#context.print(

@@ -58,7 +58,9 @@ describe.each(stores)('apply on %s', (_name, start) => {
       stdout: `${plan}Changed 3 keys in 1 transaction.\n`,
       stderr: '',
     });
-    expect(await currentRevision()).toBe(before + 1);
+    const { kvs } = await client.getPrefix('/config/web/');
+    expect(kvs.filter(({ mod_revision }) => mod_revision === before + 1)).toHaveLength(3);
+    const after = await currentRevision();
     const applied = {
       '/config/web/db/host': 'db1',
       '/config/web/nginx.conf': 'listen 80;\nend\n',
@@ -70,7 +72,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     // A second run writes nothing.
     expect(await apply(path)).toMatchObject({ code: 0, stdout: expect.stringContaining('Nothing to change.\n') });
     expect(await apply(path, '--plan')).toMatchObject({ code: 0 });
-    expect(await currentRevision()).toBe(before + 1);
+    expect(await currentRevision()).toBe(after);
   });
 
   it('requires --force to prune everything when the directory is empty', async () => {
@@ -107,7 +109,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
       stderr: expect.stringContaining('found 1 conflict: nothing was changed'),
     });
     expect(rejected.stdout).toContain(
-      '1 conflict:\n- /config/web/edited  "by hand"\n    modified since the last apply\n',
+      '1 conflict:\n- /config/web/edited  "by hand"\n    modified since the last apply',
     );
     expect(Object.keys(await readValues())).toHaveLength(6);
 
@@ -138,9 +140,9 @@ describe.each(stores)('apply on %s', (_name, start) => {
       stderr: expect.stringContaining('found 2 conflicts: nothing was changed\nhint: '),
     });
     expect(rejected.stdout).toContain('+ /config/web/gone  "1"\n    deleted since the last apply\n');
-    expect(rejected.stdout).toContain('~ /config/web/port\n    "2" -> "3"\n    modified since the last apply\n');
+    expect(rejected.stdout).toContain('~ /config/web/port\n    "2" -> "3"\n    modified since the last apply');
     expect(await readValues()).toEqual(before);
-    expect((await apply(path, '--plan')).code).toBe(2);
+    expect((await apply(path, '--plan')).code).toBe(1);
 
     // Once the out-of-band value is copied into the directory, the next change no longer conflicts.
     await writeFile(join(path, 'port'), '2');

@@ -39,7 +39,7 @@ it.each<[string, () => Promise<Outcome>]>([
     await config('rollback');
     expect(await readNames()).toEqual(names);
   }
-  expect((await apply(ONE_KEY, '--plan')).code).toBe(2);
+  expect((await apply(ONE_KEY, '--plan')).stdout).toContain(`- ${PREFIX}b  "2"\n    rolled back`);
   expect((await apply(TWO_KEYS, '-m', 'x')).code).toBe(0);
   await apply(ONE_KEY, '-m', 'x');
   expect(await readNames()).toEqual(['a']);
@@ -109,8 +109,8 @@ it('prints one line of JSON', async () => {
   expect(await json(ONE_KEY)).toEqual([0, { ...result, changes }]);
   expect(await json(ONE_KEY)).toEqual([0, result]);
   expect(await json(ONE_KEY, '-m', 'x')).toEqual([0, { ...result, release: 1 }]);
-  const conflicts = [{ change: '~', key: `${PREFIX}a`, reason: 'modified since the last apply' }];
-  await run('put', `${PREFIX}a`, 'secret');
+  const conflicts = [{ change: '~', key: `${PREFIX}a`, reason: 'modified since the last apply', by: 'alice' }];
+  await run('put', `${PREFIX}a`, 'secret', '--author', 'alice');
   expect(await json(ONE_KEY, '--keys-only')).toEqual([1, { ...result, conflicts }]);
   await subscribe();
   expect(await json(TWO_KEYS, '--force', '-m', 'x', '--canary', '1')).toMatchObject([

@@ -1,0 +1,89 @@
+/**
+ * Settles the conflicts of a plan with the release history. A hotfix is a conflict. A rollback is one only while the
+ * directory still has every value that the rollback undid.
+ */
+import type { KeyValue } from '../../../client/index.ts';
+import { toEntry } from '../../../client/kv/model-store.ts';
+import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
+import type { KeyOrigin, KeyOrigins } from '../../../model/releases/key-origins.ts';
+import type { DesiredEntry, KeyEdit } from '../../changes/changes.ts';
+import type { ApplyConflict, ApplyPlan } from './apply-plan.ts';
+import { hashValue, type OwnershipRecord } from './ownership.ts';
+
+export interface ConflictInput {
+  readonly wanted: readonly DesiredEntry[];
+  readonly current: ReadonlyMap<ByteString, KeyValue>;
+  readonly owned: ReadonlyMap<ByteString, OwnershipRecord>;
+  /** Undefined if the prefix has no readable releases. */
+  readonly origins: KeyOrigins | undefined;
+  /** The keys that must not be pruned, each with the reason. */
+  readonly foreignKeys: ReadonlyMap<ByteString, string>;
+  readonly force: boolean;
+  readonly forcedKeys: ReadonlySet<ByteString>;
+}
+
+/** Whether the last apply left this value. A record without a pair belongs to a key that it deleted. */
+export function isLastApplied(record: OwnershipRecord | undefined, value: Uint8Array | undefined): boolean {
+  if (record?.pair === undefined) return value === undefined;
+  return value !== undefined && hashValue(value) === record.hash;
+}
+
+export function settleConflicts(plan: ApplyPlan, input: ConflictInput): ApplyPlan {
+  const { owned, foreignKeys, force, forcedKeys } = input;
+  const origins = findOrigins(plan, input);
+  const fixed = findFixedRollbacks(origins, input);
+  const judge = (change: KeyEdit, why: string | undefined): ApplyConflict | undefined => {
+    const { key, after } = change;
+    if (force) return undefined;
+    const [origin, record] = [origins.get(key), owned.get(key)];
+    const undoneBy = record && origin?.undoneBy;
+    if (undoneBy !== undefined && !fixed.has(undoneBy.number)) {
+      const { on, by } = undoneBy.record;
+      return { kind: 'rollback', change, why: `rolled back from release ${on}`, release: undoneBy.number, by };
+    }
+    if (forcedKeys.has(key)) return undefined;
+    const foreign = after === undefined ? foreignKeys.get(key) : undefined;
+    if (foreign !== undefined) return { kind: 'source', change, why: foreign };
+    const replacesRollback = record !== undefined && origin?.isRollback && !isLastApplied(record, after?.value);
+    if (why === undefined || undoneBy !== undefined || replacesRollback) return undefined;
+    return { kind: 'edit', change, why, release: origin?.release.number, by: origin?.release.record.by };
+  };
+  const settled: ApplyPlan = { ...plan, changes: [], conflicts: [] };
+  const all = [...plan.changes.map((change) => ({ change, why: undefined })), ...plan.conflicts];
+  for (const { change, why } of all.sort((a, b) => (a.change.key < b.change.key ? -1 : 1))) {
+    const conflict = judge(change, why);
+    if (conflict === undefined) settled.changes.push(change);
+    else settled.conflicts.push(conflict);
+  }
+  return settled;
+}
+
+/** Covers the keys that are not as the last apply left them. */
+function findOrigins(plan: ApplyPlan, { current, owned, origins }: ConflictInput): Map<ByteString, KeyOrigin> {
+  const found = new Map<ByteString, KeyOrigin>();
+  if (origins === undefined) return found;
+  for (const key of new Set([...owned.keys(), ...plan.conflicts.map(({ change }) => change.key)])) {
+    const [record, pair] = [owned.get(key), current.get(key)];
+    if (isLastApplied(record, pair?.value)) continue;
+    const origin = origins.find(key, pair && toEntry(pair), (value) =>
+      isLastApplied(record, value === undefined ? undefined : fromByteString(value)),
+    );
+    if (origin !== undefined) found.set(key, origin);
+  }
+  return found;
+}
+
+/** Returns the rollbacks for which the directory has changed or reverted at least one of the undone values. */
+function findFixedRollbacks(
+  origins: ReadonlyMap<ByteString, KeyOrigin>,
+  { wanted, owned }: ConflictInput,
+): Set<number> {
+  const values = new Map(wanted.map(({ key, value }) => [key, value]));
+  const fixed = new Set<number>();
+  for (const [key, { undoneBy }] of origins) {
+    const record = owned.get(key);
+    if (undoneBy !== undefined && record !== undefined && !isLastApplied(record, values.get(key)))
+      fixed.add(undoneBy.number);
+  }
+  return fixed;
+}
