@@ -1,6 +1,6 @@
 import { it } from 'vitest';
 import { startEmbedded } from '../support/embedded.ts';
-import { followPage } from './pages.ts';
+import { followPage, formatWaitLoop } from './pages.ts';
 
 it('the config-from-git page shows the actual output of its commands', async () => {
   const store = await startEmbedded();
@@ -9,6 +9,14 @@ it('the config-from-git page shows the actual output of its commands', async () 
     await followPage('docs/config-from-git.md', {
       endpoint: store.endpoint,
       steps: {
+        'deploy() {': {
+          before: `for prefix in /apps/{staging,prod}/{blog,shop}/; do
+            roster exec --endpoints ${store.endpoint} --config $prefix --min-healthy 1s -- sleep 600 &
+            ${formatWaitLoop("rosterctl config status $prefix | grep 'running on 1 of 1'")}
+          done`,
+          expectedOutput:
+            /^(?:blog:\n(?:.*\n)+?blog: Nothing to change\.\nshop: Published release 2 of \/apps\/\w+\/shop\/ to all instances\.\n(?:\w+: Rolled out to \/apps\/\S+ 1 of 1 instances? updated \(\d+s\)\.\n){2}){2}$/,
+        },
         // Simulate a pull request that adds a key. The plan exits with code 2.
         'rosterctl apply config/prod --prefix /config/prod/ --plan       ': {
           before: `printf me > ${dir}/owner; set +e`,
