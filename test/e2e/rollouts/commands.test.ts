@@ -129,7 +129,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     expect(first.stderr).toContain('halted after 0 of');
 
     // The later prefix overrides this key, so the environment stays the same.
-    await fleet.ctlOk('config publish /config/shared/ other=3 -m Test');
+    await fleet.ctlOk('config publish /config/shared/ other=3 -m Test --force');
     const second = await fleet.ctl(`config publish ${PREFIX} -m Again --wait`);
     expect(second.stderr).toContain('halted after 0 of 3');
     expect(second.stderr).toContain('To undo:      rosterctl config rollback /config/shared/ --to 1\n');
