@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { connect, type RosterClient } from '../../client/app/roster-client.ts';
 import { runConfd } from '../../confd/cli/cli.ts';
-import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
+import { RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { createTempDirFactory } from '../ctl/temp-dirs.ts';
 import { type EmbeddedStore, startEmbedded } from '../support/embedded.ts';
@@ -233,36 +233,6 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     expect(await client.get(`${PREFIX}zone`)).toBe(undefined);
   });
 
-  it('rejects an edit that repeats a failed release, and asks before a rollback to that release', async () => {
-    const prefix = '/config/failed/';
-    for (const pool of ['1', '2', '3'])
-      await rosterctl([
-        '--endpoints',
-        store.endpoint,
-        'config',
-        'publish',
-        prefix,
-        `pool=${pool}`,
-        '-m',
-        `Pool ${pool}`,
-      ]);
-    await client.put(`${RELEASES_PREFIX}${prefix}failed`, '{"2":"failed"}');
-    const failure = 'Release 2 failed with the same changes to pool.';
-    await editPool('2', 'Again', prefix);
-    await saveAs(4).waitFor();
-    await button('Publish').click();
-    await page.getByText(failure).waitFor();
-    await page.getByRole('button', { name: /^Discard/ }).click();
-    await open(`releases/${prefix}`);
-    await page.getByRole('row', { name: 'Pool 2' }).getByRole('link').first().click();
-    await button('Roll back to release 2…').click();
-    await dialog().getByLabel(failure).check();
-    await dialog().getByRole('button', { name: 'Roll back', exact: true }).click();
-    await expect.poll(() => client.get(`${prefix}pool`)).toBe('2');
-    await client.delete(`${RELEASES_PREFIX}${prefix}`, { prefix: true });
-    await client.delete(`${CONFIGURATIONS_PREFIX}${prefix}`, { prefix: true });
-  });
-
   it('offers a renderer as a canary, and makes abort the primary action once it rejects the release', async () => {
     const confdir = await createDirectory({
       'templates/pool': `{{getv "${PREFIX}pool"}}`,
@@ -320,6 +290,34 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     await open('');
     await page.getByRole('link', { name: 'paused the rollouts of web' }).click();
     await waitForTitle(/^Release 14 is stable/);
+  });
+
+  it('rejects an edit that repeats a failed release, and asks before a rollback to that release', async () => {
+    const prefix = '/config/failed/';
+    for (const pool of ['1', '2', '3'])
+      await rosterctl([
+        '--endpoints',
+        store.endpoint,
+        'config',
+        'publish',
+        prefix,
+        `pool=${pool}`,
+        '-m',
+        `Pool ${pool}`,
+      ]);
+    await client.put(`${RELEASES_PREFIX}${prefix}failed`, '{"2":"failed"}');
+    const failure = 'Release 2 failed with the same changes to pool.';
+    await editPool('2', 'Again', prefix);
+    await saveAs(4).waitFor();
+    await button('Publish').click();
+    await page.getByText(failure).waitFor();
+    await page.getByRole('button', { name: /^Discard/ }).click();
+    await open(`releases/${prefix}`);
+    await page.getByRole('row', { name: 'Pool 2' }).getByRole('link').first().click();
+    await button('Roll back to release 2…').click();
+    await dialog().getByLabel(failure).check();
+    await dialog().getByRole('button', { name: 'Roll back', exact: true }).click();
+    await expect.poll(() => client.get(`${prefix}pool`)).toBe('2');
   });
 });
 
