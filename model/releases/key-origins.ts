@@ -5,7 +5,7 @@ import type { StoredRelease } from './reader.ts';
 import { type Release, wasEverStable } from './release.ts';
 import { decodeValues, type Values } from './values.ts';
 
-export interface KeyOrigin {
+export interface ValueOrigin {
   /** The newest release that changed the key. */
   readonly release: Release;
   readonly isRollback: boolean;
@@ -46,9 +46,9 @@ export class KeyOrigins {
     key: ByteText,
     entry: Pick<StoreEntry, 'value' | 'modRevision'> | undefined,
     isExpected: (value: ByteText | undefined) => boolean,
-  ): KeyOrigin | undefined {
+  ): ValueOrigin | undefined {
     if (this.#steps[0]?.after.get(key) !== entry?.value) return undefined;
-    let origin: KeyOrigin | undefined;
+    let origin: ValueOrigin | undefined;
     for (const { release, isRollback, before, after } of this.#steps) {
       const isSame = before.get(key) === after.get(key);
       // No release has the value that such a write replaced, so it may have been the expected one.

@@ -5,7 +5,7 @@
 import type { KeyValue } from '../../../client/index.ts';
 import { toEntry } from '../../../client/kv/model-store.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
-import type { KeyOrigin, KeyOrigins } from '../../../model/releases/key-origins.ts';
+import type { KeyOrigins, ValueOrigin } from '../../../model/releases/key-origins.ts';
 import type { DesiredEntry, KeyEdit } from '../../changes/changes.ts';
 import type { ApplyConflict, ApplyPlan } from './apply-plan.ts';
 import { hashValue, type OwnershipRecord } from './ownership.ts';
@@ -59,8 +59,8 @@ export function settleConflicts(plan: ApplyPlan, input: ConflictInput): ApplyPla
 }
 
 /** Covers the keys that are not as the last apply left them. */
-function findOrigins(plan: ApplyPlan, { current, owned, origins }: ConflictInput): Map<ByteString, KeyOrigin> {
-  const found = new Map<ByteString, KeyOrigin>();
+function findOrigins(plan: ApplyPlan, { current, owned, origins }: ConflictInput): Map<ByteString, ValueOrigin> {
+  const found = new Map<ByteString, ValueOrigin>();
   if (origins === undefined) return found;
   for (const key of new Set([...owned.keys(), ...plan.conflicts.map(({ change }) => change.key)])) {
     const [record, pair] = [owned.get(key), current.get(key)];
@@ -75,7 +75,7 @@ function findOrigins(plan: ApplyPlan, { current, owned, origins }: ConflictInput
 
 /** Returns the rollbacks for which the directory has changed or reverted at least one of the undone values. */
 function findFixedRollbacks(
-  origins: ReadonlyMap<ByteString, KeyOrigin>,
+  origins: ReadonlyMap<ByteString, ValueOrigin>,
   { wanted, owned }: ConflictInput,
 ): Set<number> {
   const values = new Map(wanted.map(({ key, value }) => [key, value]));
