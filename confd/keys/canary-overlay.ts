@@ -111,7 +111,10 @@ export class CanaryOverlay {
   setScopes(scopes: readonly string[], awaitsNewScopes: boolean): void {
     if (this.#ignoresReleases) return;
     // Without keys, a render must not wait for the store: it may discover its keys, or use saved instances.
-    if (this.#reports !== undefined && this.#running === undefined && scopes.length === 0) return this.#markKnown();
+    if (this.#reports !== undefined && this.#running === undefined && scopes.length === 0) {
+      this.#markKnown();
+      return;
+    }
     if (this.#running !== undefined && scopes.join('\0') === this.#scopes.join('\0')) return;
     const isNew = (scope: string): boolean => !this.#scopes.some((known) => inScope(known, scope));
     if (awaitsNewScopes && this.#areAssignmentsKnown && scopes.some(isNew)) this.#ready = this.#markUnknown();

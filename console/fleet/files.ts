@@ -1,4 +1,4 @@
-/** The files of all renderers that run with `--publish`. */
+/** The files of all renderers that publish their status. */
 import { computed } from '@preact/signals';
 import { parseTime } from '../../model/fleet/instance-status.ts';
 import { isReloadConfirmed } from '../../model/renderer-report.ts';

@@ -1,4 +1,4 @@
-/** The templates of all renderers, as reported by `roster confd --publish`. */
+/** The templates of all renderers, as they report them. */
 import { computed } from '@preact/signals';
 import {
   decodeName,

@@ -202,7 +202,7 @@ function EmptyState(): JSX.Element | null {
   if (unknown !== undefined) return <p class="part soft">{unknown}</p>;
   return (
     <div class="part soft">
-      <p>{t('No renderers are reporting files. Start a renderer with --publish to see its files here:')}</p>
+      <p>{t('No renderers are reporting files. Start a renderer to see its files here:')}</p>
       <pre class="mono">{`roster confd --watch --publish output \\\n  --endpoints ${location.host}`}</pre>
     </div>
   );

@@ -88,7 +88,7 @@ function NodeTable({ all: nodes, matches }: NodeTableProps): JSX.Element | null 
   );
   if (nodes.length === 0) {
     if (nodeRecords.state.value === 'failed') return null;
-    return <p class="part soft">{t('No nodes yet. Agents, and renderers that run with --publish, appear here.')}</p>;
+    return <p class="part soft">{t('No nodes yet. Agents and renderers appear here.')}</p>;
   }
   return (
     <>

@@ -8,8 +8,8 @@ export const files: Readonly<Record<string, string>> = {
   'File, host or key': '文件、主机或键',
   'Search files': '搜索文件',
   'Failed to load files.': '加载文件失败。',
-  'No renderers are reporting files. Start a renderer with --publish to see its files here:':
-    '暂无渲染器上报文件。使用 --publish 启动渲染器后即可在此查看：',
+  'No renderers are reporting files. Start a renderer to see its files here:':
+    '暂无渲染器上报文件。启动渲染器后即可在此查看：',
   'No matching files.': '没有匹配的文件。',
   ', ': '，',
   'Status unreadable': '状态无法读取',

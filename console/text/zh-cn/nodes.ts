@@ -16,8 +16,7 @@ export const nodes: Readonly<Record<string, string>> = {
   '{n} with unknown status': '{n} 个状态未知',
   'You do not have permission to read {prefix}, so unreachable nodes are not shown.':
     '你没有读取 {prefix} 的权限，因此无法显示不可达的节点。',
-  'No nodes yet. Agents, and renderers that run with --publish, appear here.':
-    '还没有节点。Agent 以及使用 --publish 运行的渲染器会显示在这里。',
+  'No nodes yet. Agents and renderers appear here.': '还没有节点。Agent 和渲染器会显示在这里。',
   'Since {time} or earlier.': '始于 {time} 或更早。',
   'It had {n} instances.': '此前有 {n} 个实例。',
   'Drained until you run rosterctl node resume {name}.': '已排空，运行 rosterctl node resume {name} 可恢复。',

@@ -37,7 +37,7 @@ const ROWS: readonly Row[] = [
   ['no-outage-backoff', 'retries', 'badKeys', MACHINE, '&& nowMs < outage.retryMs', '&& false'],
   ['no-default-rollback', 'rejected', 'badKeys', 'confd/resources/template-resource', 'fields.rollback ?? action !== undefined', 'fields.rollback ?? false'],
   ['down-keeps-previous', 'newest', 'expiredValue', MACHINE, 'hasDied = false', 'hasDied = false, _ = (hasDied = true)'],
-  ['down-keeps-correction-back', 'newest', 'badKeys,expiredValue,shared', MACHINE, '!(isNew && outage)', 'true'],
+  ['down-keeps-correction-back', 'newest', 'badKeys,expiredValue', SUSPECTS, 'isNew: true', 'isNew: false'],
   ['down-gets-rejected-file', 'rejected', 'badKeys,serviceStop', MACHINE, '|| findBatch(each)?.isNew === false', ''],
   ['reboot-gets-rejected-file', 'rejected', 'badKeys,reboot', 'confd/targets/rejected', "? 'same' : 'changed'", "? 'changed' : 'changed'"],
   ['keeps-fatal-file', 'rejected', 'badKeys,fragile', MACHINE, 'rollback.failure.isDelivered &&', 'false &&'],
