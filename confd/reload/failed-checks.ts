@@ -3,26 +3,26 @@ import type { Failure } from '../events.ts';
 import { type BackoffRange, computeDelayMs } from './backoff.ts';
 import { type Candidate, isSameChange } from './candidate.ts';
 
-export interface FailedCheck {
+export interface CheckRetry {
   readonly candidate: Candidate;
   readonly failure: Failure;
   readonly doublings: number;
   readonly failedMs: number;
 }
 
-export const findFailedCheck = (checks: readonly FailedCheck[], candidate: Candidate): FailedCheck | undefined =>
+export const findFailedCheck = (checks: readonly CheckRetry[], candidate: Candidate): CheckRetry | undefined =>
   checks.find((check) => isSameChange(check.candidate, candidate));
 
-export const findCheckRetryMs = (check: FailedCheck, { fastBackoff }: { fastBackoff: BackoffRange }): number =>
+export const findCheckRetryMs = (check: CheckRetry, { fastBackoff }: { fastBackoff: BackoffRange }): number =>
   check.failedMs + computeDelayMs(fastBackoff, check.doublings);
 
 /** Without a `failure`, the candidate has passed. */
 export function recordCheck(
-  checks: readonly FailedCheck[],
+  checks: readonly CheckRetry[],
   candidate: Candidate,
   failure: Failure | undefined,
   nowMs: number,
-): FailedCheck[] {
+): CheckRetry[] {
   const earlier = findFailedCheck(checks, candidate);
   const others = checks.filter((check) => check !== earlier);
   const doublings = earlier === undefined ? 0 : earlier.doublings + 1;
@@ -30,7 +30,7 @@ export function recordCheck(
 }
 
 /** Keeps those that are still `offered`. A key may have corrected an edit's output, so its backoff starts again. */
-export const reviseChecks = (checks: readonly FailedCheck[], offered: readonly Candidate[]): FailedCheck[] =>
+export const reviseChecks = (checks: readonly CheckRetry[], offered: readonly Candidate[]): CheckRetry[] =>
   offered.flatMap((candidate) => {
     const check = findFailedCheck(checks, candidate);
     return check === undefined || check.candidate.id === candidate.id

@@ -40,7 +40,7 @@
 import type { Failure } from '../events.ts';
 import { type BackoffRange, computeDelayMs, SLOW_BACKOFF } from './backoff.ts';
 import type { Candidate } from './candidate.ts';
-import { type FailedCheck, findCheckRetryMs, findFailedCheck, recordCheck, reviseChecks } from './failed-checks.ts';
+import { type CheckRetry, findCheckRetryMs, findFailedCheck, recordCheck, reviseChecks } from './failed-checks.ts';
 import {
   addSuspects,
   findDueMs,
@@ -101,7 +101,7 @@ export interface SetState {
   /** The candidate on disk. Undefined if the files were restored or have not been compared yet. */
   readonly written: Candidate | undefined;
   readonly disk: Disk;
-  readonly failedChecks: readonly FailedCheck[];
+  readonly failedChecks: readonly CheckRetry[];
   /** The last failure of a candidate that was no longer offered by then. It only serves to be reported. */
   readonly supersededFailure?: Failure;
 }
@@ -112,7 +112,7 @@ export interface ReloadFailure extends Failure {
   readonly isDelivered: boolean;
 }
 
-export interface Rollback {
+export interface ReloadRollback {
   readonly failure: ReloadFailure;
   /** When the failed reload began. */
   readonly sinceMs: number;
@@ -126,7 +126,7 @@ export interface ReloadStep {
   readonly kind: 'write' | 'reload' | 'restore' | 'commit';
   readonly sets: ReadonlySet<string>;
   /** Set once the reload has failed. */
-  readonly rollback?: Rollback | undefined;
+  readonly rollback?: ReloadRollback | undefined;
 }
 
 export interface Outage {
@@ -420,10 +420,10 @@ function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: P
 }
 
 /** Whether this outcome of a rollback's reload blames the candidates: the service works without them, or has died of them. */
-export const isRejection = (rollback: Rollback, failure: ReloadFailure | undefined): boolean =>
+export const isRejection = (rollback: ReloadRollback, failure: ReloadFailure | undefined): boolean =>
   failure === undefined || (rollback.failure.isDelivered && !failure.isDelivered);
 
-export const listRestored = ({ tried, restored }: Rollback): Candidate[] =>
+export const listRestored = ({ tried, restored }: ReloadRollback): Candidate[] =>
   tried.filter(({ set }) => restored.has(set));
 
 function finishRestore(state: GroupState, results: readonly SetResult[], policy: Policy, nowMs: number): GroupState {
@@ -453,7 +453,7 @@ function commit(state: GroupState, policy: Policy, nowMs: number): GroupState {
 function reject(
   state: GroupState,
   rejected: readonly Candidate[],
-  { failure, sinceMs }: Rollback,
+  { failure, sinceMs }: ReloadRollback,
   policy: Policy,
   nowMs: number,
 ): GroupState {
@@ -464,7 +464,7 @@ function reject(
 
 function recordOutage(
   state: GroupState,
-  rollback: Rollback,
+  rollback: ReloadRollback,
   policy: Policy,
   nowMs: number,
   hasDied = false,

@@ -12,7 +12,7 @@ import {
   listRestored,
   type Policy,
   type ReloadStep,
-  type Rollback,
+  type ReloadRollback,
   type SetResult,
   transition,
 } from '../reload/machine.ts';
@@ -243,7 +243,7 @@ export class ReloadDriver {
     return results.map((result, index) => ({ ...result, disk: entries[index]!.files.disk }));
   }
 
-  async #reload(entries: readonly Entry[], rollback: Rollback | undefined): Promise<GroupEvent> {
+  async #reload(entries: readonly Entry[], rollback: ReloadRollback | undefined): Promise<GroupEvent> {
     const owners = [...new Set(entries.map(({ owner }) => owner))];
     const steps = owners.map(({ reload }) => reload);
     const outcome = await this.#service!.reload({

@@ -29,6 +29,7 @@ export class DiskChecker {
   readonly #operator: Operator;
   readonly #outdated = new Deficit();
   readonly #rejected = new Deficit();
+  #lastRejected: string | undefined;
 
   constructor(service: Service, operator: Operator) {
     this.#service = service;
@@ -46,8 +47,11 @@ export class DiskChecker {
       () => `${spec.name} is down, and has ${formatFiles(disk)} instead of the newest ${outdated.join(', ')}`,
     );
     const rejected = [...disk].filter(([, text]) => !isLoadable(text) && service.rejected.has(text));
+    // Keys that keep changing have one bad file after another tried.
+    const isAnother = rejected.length > 0 && rejected[0]![1] !== this.#lastRejected;
+    if (isAnother) this.#lastRejected = rejected[0]![1];
     check(
-      this.#rejected.observe(rejected.length === 0, isFaulty),
+      this.#rejected.observe(rejected.length === 0, isFaulty || isAnother),
       'rejected',
       () => `${spec.name} has rejected ${formatFiles(new Map(rejected))}, which is still on disk`,
     );
