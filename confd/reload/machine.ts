@@ -24,8 +24,9 @@
  *   what the service has died of. Reloads alternate between suspects and other changes.
  * - A reload can be a restart, so each rollback pauses the suspects for a multiple of the time that the failure took.
  *   New content for a suspect ends that pause.
- * - A service that is down has rejected nothing, and may need new files in order to start. During an outage, every set
- *   therefore gets its first candidate that is no suspect.
+ * - A service that is down has rejected nothing, and may need new files in order to start, so an outage leaves the new
+ *   files in place. While there are suspects, it leaves the previous files instead, which have worked since. A
+ *   correction is no suspect during an outage.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
  *   new content, which includes a fallback. The previous files are tried after new content, and after every few retries.
  *
@@ -37,6 +38,7 @@
  * 3. Outside an outage, a suspect shares its reload only with other suspects.
  * 4. A set stays `pending` until a reload succeeds.
  */
+import { groupBy } from '../../model/grouping.ts';
 import type { Failure } from '../events.ts';
 import { type BackoffRange, computeDelayMs, SLOW_BACKOFF } from './backoff.ts';
 import type { Candidate } from './candidate.ts';
@@ -46,6 +48,7 @@ import {
   findDueMs,
   indexBatches,
   joinRejectedEdits,
+  type RejectedReload,
   recordRejection,
   recordSuccess,
   removeSuspects,
@@ -59,7 +62,8 @@ import {
 const DISRUPTION_MS_MAX = 5_000;
 /** During an outage, the previous files are tried only now and then, because the service could start with them. */
 const RETRIES_PER_ROLLBACK = 4;
-const EARLIER_ROLLBACK: Failure = { stage: 'reload', message: 'an earlier run has rolled back this file' };
+/** At boot, the service could read the files during an attempt, and fail to start. */
+const START_DELAY_MS = 5_000;
 
 export interface Policy extends SuspectPolicy {
   readonly fastBackoff: BackoffRange;
@@ -106,10 +110,8 @@ export interface SetState {
   readonly supersededFailure?: Failure;
 }
 
-export interface ReloadFailure extends Failure {
+export interface ReloadFailure extends RejectedReload {
   readonly isHarmful: boolean;
-  /** Whether the reload action itself succeeded, which shows that the service was running. */
-  readonly isDelivered: boolean;
 }
 
 export interface ReloadRollback {
@@ -153,14 +155,21 @@ export interface GroupState {
   readonly lastRestoreMs: number;
 }
 
+/** The set was rolled back in an earlier run. */
+export interface EarlierRejection {
+  readonly candidate: Candidate;
+  /** Whether it had the same content. */
+  readonly isSame: boolean;
+  readonly failure: RejectedReload;
+}
+
 export interface FileSetOffer {
   readonly set: string;
   readonly options: SetOptions;
   readonly candidates: readonly Candidate[] | undefined;
   /** What an earlier run left behind. */
   readonly disk?: Disk;
-  /** The candidates that an earlier run has rolled back, with the same content or with another. */
-  readonly rejections?: Readonly<Record<'same' | 'changed', readonly Candidate[]>> | undefined;
+  readonly rejections?: readonly EarlierRejection[] | undefined;
 }
 
 export interface SetResult {
@@ -275,12 +284,16 @@ function offerCandidates(
     if (newest?.edit !== undefined && newest.edit !== earlier.candidates?.[0]?.edit) newEdits.push(newest);
   }
   let suspects = joinRejectedEdits(state.suspects, newEdits);
-  for (const content of policy.canReload ? (['changed', 'same'] as const) : []) {
-    const candidates = offers.flatMap(({ rejections }) => rejections?.[content] ?? []);
-    const isNew = content === 'changed';
-    // At boot, the service could read the files during their retry, and fail to start.
-    const kind = isNew || policy.retriesAtStart ? 'untried' : 'rejected';
-    suspects = addSuspects(suspects, { candidates, failure: EARLIER_ROLLBACK, kind, isNew, failedMs: nowMs });
+  const earlier = policy.canReload ? offers.flatMap(({ rejections }) => rejections ?? []) : [];
+  for (const group of groupBy(earlier, ({ isSame, failure }) => `${isSame} ${failure.hasDied}`).values()) {
+    const { isSame, failure } = group[0]!;
+    suspects = addSuspects(suspects, {
+      candidates: group.map(({ candidate }) => candidate),
+      failure,
+      kind: isSame && (failure.hasDied || !policy.retriesAtStart) ? 'rejected' : 'untried',
+      isNew: !isSame,
+      failedMs: nowMs + (policy.retriesAtStart ? 0 : START_DELAY_MS),
+    });
   }
   return { ...state, sets, suspects };
 }
@@ -297,9 +310,12 @@ function prune(state: GroupState): GroupState {
   const hasNewContent = suspects.some((batch) => batch.isNew && !state.suspects.includes(batch));
   const pauseEndMs = hasNewContent ? Number.NEGATIVE_INFINITY : state.pauseEndMs;
   const outage = hasPendingWork(state) ? state.outage : undefined;
-  // New content may end an outage, so it is no suspect during one.
-  return { ...state, sets, suspects: suspects.filter(({ isNew }) => !(isNew && outage)), outage, pauseEndMs };
+  const corrections = outage === undefined ? [] : listCorrections(suspects);
+  return { ...state, sets, suspects: removeSuspects(suspects, corrections), outage, pauseEndMs };
 }
+
+const listCorrections = (suspects: SuspectQueue): Candidate[] =>
+  suspects.flatMap(({ isNew, candidates }) => candidates.filter(({ isCorrection }) => isNew && isCorrection));
 
 /** A staged candidate is written even if a newer one is offered, so that steady changes cannot starve a slow check. */
 function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupState {
@@ -307,7 +323,10 @@ function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupSt
   const findBatch = indexBatches(state.suspects);
   const findInAttempt = indexBatches(nowMs < state.pauseEndMs ? [] : selectAttempt(state.suspects, policy, nowMs));
   const mustReloadFirst = isReloadDue(state, policy, nowMs);
-  const stage = (set: string, { candidates, staged, written, disk, failedChecks }: SetState): Staged | undefined => {
+  const stage = (
+    set: string,
+    { options, candidates, staged, written, disk, failedChecks }: SetState,
+  ): Staged | undefined => {
     if (step?.sets.has(set) || staged?.isChecked === false) return staged;
     if (isClosed || disk === 'unchecked') return undefined;
     // A staged retry is dropped once it is no longer next.
@@ -322,6 +341,7 @@ function beginStaging(state: GroupState, policy: Policy, nowMs: number): GroupSt
     const isRetry = findBatch(candidate) !== undefined;
     // A reload waits for the pending sets that are staged, so staging them again and again would starve it.
     if (disk === 'pending' && ((isRetry && !outage) || (written !== undefined && mustReloadFirst))) return undefined;
+    if (options.rollback && state.suspects.length > 0 && isBackingOff(outage, [candidate], nowMs)) return undefined;
     return { candidate, sinceMs: nowMs, isChecked: false, isRetry };
   };
   return updateSets(state, state.sets.keys(), (each, set) => ({ staged: stage(set, each) }));
@@ -406,22 +426,24 @@ function applyResults(
 function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: Policy, nowMs: number): GroupState {
   const { step, outage } = state;
   const { sets: reloaded, rollback } = step!;
-  if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs, isRejection(rollback, failure));
+  if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs, failure.hasDied);
   const tried = listWritten(state, reloaded);
-  const triesPrevious = !hasTried(outage, tried) || (outage!.doublings + 1) % RETRIES_PER_ROLLBACK === 0;
+  const triesPrevious =
+    state.suspects.length > 0 || !hasTried(outage, tried) || (outage!.doublings + 1) % RETRIES_PER_ROLLBACK === 0;
   // After a failed write, the files on disk may still be those of an edit.
   const mayBeEdit = ({ written }: SetState): boolean => written === undefined || written.edit !== undefined;
   const isRestored = (each: SetState): boolean => triesPrevious && (each.options.rollback || mayBeEdit(each));
   const sets = selectSets(state, (each, set) => reloaded.has(set) && isRestored(each));
-  const begun = { failure, sinceMs: state.lastReloadMs, tried, restored: new Set<string>() };
+  const begun = {
+    failure: { ...failure, hasDied: false },
+    sinceMs: state.lastReloadMs,
+    tried,
+    restored: new Set<string>(),
+  };
   if (sets.size === 0) return recordOutage(state, begun, policy, nowMs);
   // The other sets stay in the step, so that nothing is staged for them.
   return { ...state, step: { kind: 'restore', sets: reloaded, rollback: { ...begun, restored: sets } } };
 }
-
-/** Whether this outcome of a rollback's reload blames the candidates: the service works without them, or has died of them. */
-export const isRejection = (rollback: ReloadRollback, failure: ReloadFailure | undefined): boolean =>
-  failure === undefined || (rollback.failure.isDelivered && !failure.isDelivered);
 
 export const listRestored = ({ tried, restored }: ReloadRollback): Candidate[] =>
   tried.filter(({ set }) => restored.has(set));
@@ -440,9 +462,11 @@ function finishRestore(state: GroupState, results: readonly SetResult[], policy:
 
 function commit(state: GroupState, policy: Policy, nowMs: number): GroupState {
   const { sets, rollback } = state.step!;
+  const suspects = recordSuccess(state.suspects, listWritten(state, sets));
   const next: GroupState = {
     ...updateSets(state, sets, () => ({ disk: 'loaded' })),
-    suspects: recordSuccess(state.suspects, listWritten(state, sets)),
+    // The attempts during an outage have proved nothing.
+    suspects: state.outage === undefined ? suspects : suspects.map((batch) => ({ ...batch, doublings: 0 })),
     step: undefined,
     outage: undefined,
     mustStart: false,
@@ -470,9 +494,8 @@ function recordOutage(
   hasDied = false,
 ): GroupState {
   const [{ failure }, earlier] = [rollback, state.outage];
-  const findBatch = indexBatches(state.suspects);
-  // What a running service has rejected before is still suspect.
-  const rejected = new Set(listRestored(rollback).filter((each) => hasDied || findBatch(each)?.isNew === false));
+  const findBatch = indexBatches(removeSuspects(state.suspects, listCorrections(state.suspects)));
+  const rejected = new Set(listRestored(rollback).filter((each) => hasDied || findBatch(each) !== undefined));
   const tried = rollback.tried.filter((each) => !rejected.has(each));
   // A failed `haproxy -sf` removes the runtime socket, so later reloads cannot tell that HAProxy is running.
   const isHarmful = failure.isHarmful || earlier?.failure.isHarmful === true;
@@ -489,7 +512,9 @@ function recordOutage(
     { ...state, step: undefined, outage, suspects: removeSuspects(state.suspects, tried) },
     tried.map((candidate) => [candidate, failure] as const),
   );
-  return rejected.size === 0 ? next : reject(next, [...rejected], rollback, policy, nowMs);
+  return rejected.size === 0
+    ? next
+    : reject(next, [...rejected], { ...rollback, failure: { ...failure, hasDied } }, policy, nowMs);
 }
 
 function noteSuperseded(state: GroupState, failures: readonly (readonly [Candidate, Failure])[]): GroupState {

@@ -1,5 +1,6 @@
 /** The service that a group of resources reloads: its reload action, its confirmations, and its process if it is a child. */
 import type { Logger } from '../../lib/log/log.ts';
+import type { CommandResult } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import { observeReload } from './confirmation.ts';
 import type { ReloadVerdict } from './observe/observation.ts';
@@ -31,8 +32,8 @@ export interface ReloadRequest {
 
 export interface ReloadOutcome {
   readonly error: Error | undefined;
-  /** Whether the action succeeded, whatever its confirmations and probes found. */
-  readonly isDelivered: boolean;
+  /** Whether the service has gone down since the previous reload began. */
+  readonly hasDied: boolean;
   /** Whether success proves that the service uses the files of the resource with these steps. */
   confirms(steps: ReloadSteps): boolean;
 }
@@ -44,7 +45,9 @@ export class ReloadedService {
   /** Set if the child has exited since the last reload began. */
   #exitError: Error | undefined;
   #failsOnExit = false;
-  #isDelivered = false;
+  #lastAction: CommandResult | undefined;
+  #hasActionSucceeded = false;
+  #hasDied = false;
 
   constructor(action: ReloadAction, settings: ServiceSettings, listener: ChildListener) {
     this.#action = action;
@@ -86,7 +89,7 @@ export class ReloadedService {
     this.#failsOnExit = failsOnExit;
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     this.#failsOnExit = false;
-    return { error, confirms, isDelivered: this.#isDelivered };
+    return { error, confirms, hasDied: this.#hasDied };
   }
 
   /** Stops the child, unless `leaveChild` is set. */
@@ -106,9 +109,20 @@ export class ReloadedService {
     if (child !== undefined && confirming.length > 0) child.hasRestarted = false;
     const result = await (action.kind === 'child' ? child!.reload() : runAction(action, timeoutMs));
     this.#exitError = undefined;
-    this.#isDelivered = result.ok;
+    this.#hasDied = this.#showsDeath(result);
+    this.#lastAction = result;
+    this.#hasActionSucceeded ||= result.ok;
     const results = await Promise.all(observations.map((observation) => observation(result)));
     return results.find(({ ok }) => !ok) ?? result;
+  }
+
+  /** A service that is down all along fails each action in the same way. A signal cannot fail because of its files. */
+  #showsDeath({ ok, outcome }: CommandResult): boolean {
+    const [previous, { kind }] = [this.#lastAction, this.#action];
+    if (ok || previous === undefined) return false;
+    // On a new host, a command may fail differently only because the previous file is missing.
+    const isComparable = kind === 'http' || (kind === 'command' && this.#hasActionSucceeded);
+    return previous.ok || (isComparable && previous.outcome !== outcome);
   }
 }
 

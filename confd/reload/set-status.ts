@@ -61,7 +61,8 @@ function findStatus(
     const isRolledBack = batch.kind === 'rejected';
     const suspicion = isRolledBack ? '' : ' (other changes shared this reload)';
     const restored = isFallback ? '' : '; rolled back to the previous files';
-    return { kind, failure, outcome: suspicion + restored, isRolledBack, retryMs, isRetrying };
+    const death = failure.hasDied ? '; the service went down, so this content is not retried' : '';
+    return { kind, failure, outcome: suspicion + death + restored, isRolledBack, retryMs, isRetrying };
   }
   const hasFailed = usable === undefined ? disk !== 'loaded' : hasTried(outage, [usable]);
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };

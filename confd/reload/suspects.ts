@@ -5,7 +5,7 @@
  * 1. A batch that fails is halved, and the halves are appended.
  * 2. A large batch may be bad throughout, so it is halved only once a sample of it has been loaded.
  * 3. A single candidate that fails, or a batch whose samples all fail, waits for the slow backoff. Files can depend on
- *    each other, so all waiting batches are then tried as one.
+ *    each other, so all waiting batches are then tried as one. What the service has died of is not retried.
  * 4. New content replaces a suspect in place, and ends only its own wait.
  */
 import { groupBy } from '../../model/grouping.ts';
@@ -15,9 +15,13 @@ import { type Candidate, isSameChange } from './candidate.ts';
 
 export const SAMPLES_MAX = 5;
 
+export interface RejectedReload extends Failure {
+  readonly hasDied: boolean;
+}
+
 export interface Batch {
   readonly candidates: readonly Candidate[];
-  readonly failure: Failure;
+  readonly failure: RejectedReload;
   /** Both `rejected` and `sampled` batches wait, but only the former are known to fail on their own. */
   readonly kind: 'untried' | 'sampling' | 'sampled' | 'rejected';
   /** Whether the content has changed since it was rejected. */
@@ -44,8 +48,11 @@ const toKey = ({ set, edit }: Candidate): string => `${set} ${edit ?? ''}`;
 
 export const isWaiting = ({ kind }: Batch): boolean => kind === 'sampled' || kind === 'rejected';
 
-export const findDueMs = (batch: Batch, { rollbackJitterMs }: SuspectPolicy): number =>
-  batch.failedMs + (isWaiting(batch) ? computeDelayMs(SLOW_BACKOFF, batch.doublings) + rollbackJitterMs : 0);
+export function findDueMs(batch: Batch, { rollbackJitterMs }: SuspectPolicy): number {
+  if (!isWaiting(batch)) return batch.failedMs;
+  if (batch.failure.hasDied) return Number.POSITIVE_INFINITY;
+  return batch.failedMs + computeDelayMs(SLOW_BACKOFF, batch.doublings) + rollbackJitterMs;
+}
 
 export function indexBatches(queue: SuspectQueue): BatchLookup {
   if (queue.length === 0) return () => undefined;
@@ -61,7 +68,7 @@ export function selectAttempt(queue: SuspectQueue, policy: SuspectPolicy, nowMs:
     // An edit would keep its fallback from ever being tried.
     const sets = new Set(next.candidates.map(({ set }) => set));
     const others = queue
-      .filter(isWaiting)
+      .filter((batch) => isWaiting(batch) && !batch.failure.hasDied)
       .map((batch) => withCandidates(batch, (each) => (sets.has(each.set) ? [] : [each])));
     return [next, ...others];
   }
@@ -87,7 +94,7 @@ export function addSuspects(
 export function recordRejection(
   queue: SuspectQueue,
   tried: readonly Candidate[],
-  failure: Failure,
+  failure: RejectedReload,
   nowMs: number,
 ): SuspectQueue {
   if (tried.length === 0) return queue;
@@ -118,6 +125,7 @@ export function recordSuccess(queue: SuspectQueue, loaded: readonly Candidate[])
 }
 
 export function removeSuspects(queue: SuspectQueue, removed: readonly Candidate[]): SuspectQueue {
+  if (removed.length === 0) return queue;
   const keys = new Set(removed.map(toKey));
   return dropEmpty(queue.map((batch) => withCandidates(batch, (each) => (keys.has(toKey(each)) ? [] : [each]))));
 }

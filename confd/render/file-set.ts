@@ -6,12 +6,13 @@ import { toErrorMessage } from '../../lib/log/log.ts';
 import { describeCommandFailure, formatCommand, runCommand } from '../../lib/process/command.ts';
 import type { Failure } from '../events.ts';
 import type { Candidate } from '../reload/candidate.ts';
-import type { Disk, FileSetOffer, SetResult } from '../reload/machine.ts';
+import type { Disk, EarlierRejection, ReloadFailure, SetResult } from '../reload/machine.ts';
 import { redactResult } from '../reload/redact-output.ts';
 import type { SetStatus } from '../reload/set-status.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { CheckError } from '../targets/file-check.ts';
 import { GuardError } from '../targets/guards.ts';
+import { shortenDigest } from '../targets/rejected.ts';
 import { exists } from '../targets/target.ts';
 import type { StagedFile } from '../targets/target-file.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
@@ -114,18 +115,36 @@ export class FileSet {
     const changes = this.units.map((unit, index) => ({ unit, output: files[index]! }));
     const id = files.length === 1 ? files[0]!.version : identifyFiles(files);
     const trigger = files[0]?.trigger;
-    return { set: this.id, resource: this.#resource.id, id, digest: id, edit: undefined, trigger, changes };
+    const isCorrection = this.units.some(({ file }) => file.isCorrected);
+    return {
+      set: this.id,
+      resource: this.#resource.id,
+      id,
+      digest: id,
+      edit: undefined,
+      trigger,
+      isCorrection,
+      changes,
+    };
   }
 
-  /** Returns the candidates that an earlier run has rolled back. */
-  findRejections(candidates: readonly Candidate[]): FileSetOffer['rejections'] {
-    const select = (content: 'same' | 'changed'): Candidate[] =>
-      candidates.filter((each) => this.units.some(({ file }) => file.findRejection(each as FileCandidate) === content));
-    return { same: select('same'), changed: select('changed') };
+  /** Returns nothing for an edit other than the rejected one, which may be the fix. */
+  findRejection(candidate: Candidate): EarlierRejection[] {
+    const { edit, digest } = candidate as FileCandidate;
+    const [rejection] = this.units.flatMap(({ file }) => file.rejections[edit ? 'edit' : 'content'] ?? []);
+    const isSame = rejection?.digest === shortenDigest(digest);
+    if (rejection === undefined || (edit !== undefined && !isSame)) return [];
+    return [{ candidate, isSame, failure: { stage: 'reload', message: rejection.error, hasDied: rejection.hasDied } }];
   }
 
-  async markRejected(candidate: Candidate): Promise<void> {
-    await this.#settings.applySlots.run(async () => this.pendingUnits[0]?.file.setRejected(candidate as FileCandidate));
+  async markRejected(candidate: Candidate, { message }: ReloadFailure, hasDied: boolean): Promise<void> {
+    const { edit, digest, changes } = candidate as FileCandidate;
+    const rejection = { digest: shortenDigest(digest), error: message, hasDied };
+    await this.#settings.applySlots.run(async () => {
+      for (const { unit, output } of changes)
+        if (unit.isPending)
+          await unit.file.markRejected(edit ? 'edit' : 'content', { ...rejection, keys: output.keys });
+    });
   }
 
   /**

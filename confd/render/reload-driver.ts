@@ -8,7 +8,6 @@ import {
   type GroupState,
   hasPendingWork,
   INITIAL_STATE,
-  isRejection,
   listRestored,
   type Policy,
   type ReloadStep,
@@ -252,7 +251,7 @@ export class ReloadDriver {
       dests: entries.flatMap(({ files }) => files.pendingUnits.map(({ resource }) => resource.dest)),
       failsOnExit: owners.some(({ pacing }) => pacing !== undefined),
     });
-    const { error, confirms, isDelivered } = outcome;
+    const { error, confirms, hasDied } = outcome;
     const isHarmful = error instanceof HarmfulReloadError;
     this.#lastReload = outcome;
     this.#reloadedMs = performance.now();
@@ -261,9 +260,12 @@ export class ReloadDriver {
       for (const owner of owners) owner.noteReload(rollback !== undefined);
       for (const member of this.#group.members) if (member.crash !== undefined) member.recordRecovery();
     }
-    const failure = error && ({ stage: 'reload', message: error.message, isHarmful, isDelivered } as const);
-    if (rollback !== undefined && isRejection(rollback, failure))
-      await Promise.all(listRestored(rollback).map((each) => this.#entries.get(each.set)?.files.markRejected(each)));
+    const failure = error && ({ stage: 'reload', message: error.message, isHarmful, hasDied } as const);
+    if (rollback !== undefined && (failure === undefined || hasDied)) {
+      const mark = (each: Candidate) =>
+        this.#entries.get(each.set)?.files.markRejected(each, rollback.failure, hasDied);
+      await Promise.all(listRestored(rollback).map(async (each) => mark(each)));
+    }
     return { kind: 'reloaded', failure, isConfirmed: steps.length > 0 && steps.every(confirms) };
   }
 

@@ -113,7 +113,8 @@ export class ReloadGroup {
 
   /** The time of the member's next retry, in Unix milliseconds. */
   findRetryMs({ retryMs }: ResourceSet): number | undefined {
-    if (!Number.isFinite(retryMs)) return this.#retry?.atMs;
+    if (retryMs === undefined) return this.#retry?.atMs;
+    if (!Number.isFinite(retryMs)) return undefined;
     // The measured offset would change the published time with every call, so it is used only after a clock step.
     const offsetMs = Date.now() - performance.now();
     const isOnTime = Math.abs(offsetMs - performance.timeOrigin) < CLOCK_OFFSET_MS_MAX;

@@ -154,6 +154,7 @@ export class RenderUnit implements KeyReader {
 
   noteChange(key: string): void {
     this.run.noteChange();
+    this.file.noteChange(key);
     this.isStale = true;
     this.#changedKeys.add({ keys: [key], changedAtMs: Date.now() });
   }
@@ -220,7 +221,7 @@ export class RenderUnit implements KeyReader {
     const needsConfirmation = this.#requirements.confirms && !this.isConfirmed && output.content !== undefined;
     if (file !== undefined) this.isPending = (await this.file.settle(file)) || needsConfirmation;
     // A fallback does not clear the marker of its edit.
-    if (!this.isPending && output.version === this.#output?.version) await this.file.setRejected(undefined);
+    if (!this.isPending && output.version === this.#output?.version) await this.file.clearRejections();
     this.#written = output;
     this.recordHistory(output);
     if (!this.isPending) this.#accept();
@@ -240,7 +241,7 @@ export class RenderUnit implements KeyReader {
   async commit(isConfirmed: boolean): Promise<void> {
     if (this.#requirements.confirms) await this.file.confirm();
     if (this.#written !== undefined && this.#written.version === this.#output?.version)
-      await this.file.setRejected(undefined);
+      await this.file.clearRejections();
     await this.file.accept();
     this.isPending = false;
     this.#isConfirmed = isConfirmed;

@@ -144,10 +144,10 @@ export class ResourceSet {
     return this.#sets.every(({ status }) => status === undefined || ('isRetrying' in status && !status.isRetrying));
   }
 
-  /** The time of the state machine's next retry, on the clock of `performance.now()`. */
-  get retryMs(): number {
+  /** The time of the state machine's next retry, on the clock of `performance.now()`. Infinite if it has given up. */
+  get retryMs(): number | undefined {
     const times = this.#sets.flatMap(({ status }) => (status && 'retryMs' in status ? status.retryMs : []));
-    return Math.min(...times);
+    return times.length === 0 ? undefined : Math.min(...times);
   }
 
   /** Whether a child process can start, even if some of its files are outdated. */
@@ -364,7 +364,8 @@ export class ResourceSet {
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };
     // A rollout decides by itself what to try again.
-    const rejections = this.#hasOffered || this.pacing ? undefined : files.findRejections(candidates ?? []);
+    const rejections =
+      this.#hasOffered || this.pacing ? undefined : candidates?.flatMap((each) => files.findRejection(each));
     return { set: files.id, options, candidates, rejections, files, owner: this };
   }
 

@@ -1,45 +1,58 @@
 /**
- * `.<dest>.roster-rejected` identifies the last content and the last template edit that a running service has rejected,
- * so that the next run keeps them apart from new changes, and away from a service that is about to start. A rollback
- * must not fail for lack of this file, so errors are ignored.
+ * `.<dest>.roster-rejected` describes the change that a running service has rejected, until that is resolved. It keeps
+ * the next run from giving the change to a service that is about to start. A rollback must not fail for lack of this
+ * file, so errors are ignored.
  */
 import { constants } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { isObject, isString, tryParseJson } from '../../model/json.ts';
 import { exists } from './target.ts';
 
 /** A short digest reveals little about secrets, and a collision only delays a reload. */
 const DIGEST_LENGTH = 4;
 
-const getRecordPath = (dest: string): string => join(dirname(dest), `.${basename(dest)}.roster-rejected`);
+/** A template edit is identified by the template's text, and any other change by the file's content. */
+export type ChangeKind = 'edit' | 'content';
 
-export interface RejectedChange {
+export interface Rejection {
   readonly digest: string;
-  readonly edit: string | undefined;
+  /** The keys that had changed. */
+  readonly keys: readonly string[];
+  readonly error: string;
+  readonly hasDied: boolean;
 }
 
-const EDIT = 'edit ';
+export type Rejections = Readonly<Partial<Record<ChangeKind, Rejection | undefined>>>;
 
-const formatLine = ({ digest, edit }: RejectedChange): string => (edit ? EDIT : '') + digest.slice(0, DIGEST_LENGTH);
-const listLines = (record: string | undefined): string[] => record?.split('\n').filter(Boolean) ?? [];
-const isSameKind = (line: string, { edit }: RejectedChange): boolean => line.startsWith(EDIT) === (edit !== undefined);
+export const getRejectionPath = (dest: string): string => join(dirname(dest), `.${basename(dest)}.roster-rejected`);
 
-export function findRejection(record: string | undefined, change: RejectedChange): 'same' | 'changed' | undefined {
-  const line = listLines(record).find((each) => isSameKind(each, change));
-  if (line === undefined) return undefined;
-  return line === formatLine(change) ? 'same' : 'changed';
+export const shortenDigest = (digest: string): string => digest.slice(0, DIGEST_LENGTH);
+
+function parseRejection({ digest, keys, error, hasDied }: Record<string, unknown>): Rejection {
+  return {
+    digest: isString(digest) ? digest : '',
+    keys: Array.isArray(keys) ? keys.filter(isString) : [],
+    error: isString(error) ? error : 'the service has rejected an earlier change',
+    hasDied: hasDied === true,
+  };
 }
 
-export const addRejection = (record: string | undefined, change: RejectedChange): string =>
-  `${[...listLines(record).filter((line) => !isSameKind(line, change)), formatLine(change)].join('\n')}\n`;
-
-export async function readRejection(dest: string): Promise<string | undefined> {
+/** A marker that cannot be parsed still shows that something was rejected. */
+export async function readRejections(dest: string): Promise<Rejections> {
   const flag = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
-  if (!(await exists(getRecordPath(dest)).catch(() => false))) return undefined;
-  return readFile(getRecordPath(dest), { encoding: 'utf8', flag }).catch(() => '');
+  if (!(await exists(getRejectionPath(dest)).catch(() => false))) return {};
+  const record = tryParseJson(await readFile(getRejectionPath(dest), { encoding: 'utf8', flag }).catch(() => ''));
+  const { edit, content }: Record<string, unknown> = isObject(record) ? record : { content: {} };
+  return {
+    edit: isObject(edit) ? parseRejection(edit) : undefined,
+    content: isObject(content) ? parseRejection(content) : undefined,
+  };
 }
 
-export async function writeRejection(dest: string, record: string | undefined): Promise<void> {
-  await rm(getRecordPath(dest), { force: true }).catch(() => {});
-  if (record !== undefined) await writeFile(getRecordPath(dest), record, { flag: 'wx', mode: 0o600 }).catch(() => {});
+export async function writeRejections(dest: string, rejections: Rejections): Promise<void> {
+  const path = getRejectionPath(dest);
+  await rm(path, { force: true }).catch(() => {});
+  if ((rejections.edit ?? rejections.content) === undefined) return;
+  await writeFile(path, `${JSON.stringify(rejections)}\n`, { flag: 'wx', mode: 0o600 }).catch(() => {});
 }

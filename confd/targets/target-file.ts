@@ -10,7 +10,7 @@ import type { RedactionPolicy } from '../reload/redact-output.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import { isRecordedAsConfirmed, recordConfirmed } from './confirmed.ts';
 import { checkFile, checkFormat } from './file-check.ts';
-import { enforceNonEmptyContent, enforceSizeLimit } from './guards.ts';
+import { enforceNonEmptyContent, enforceSizeLimit, GuardError } from './guards.ts';
 import { maskFile } from './masked-file.ts';
 import {
   createBackup,
@@ -20,7 +20,14 @@ import {
   restorePreviousVersion,
   savePreviousVersion,
 } from './previous.ts';
-import { addRejection, findRejection, type RejectedChange, readRejection, writeRejection } from './rejected.ts';
+import {
+  type ChangeKind,
+  getRejectionPath,
+  type Rejection,
+  type Rejections,
+  readRejections,
+  writeRejections,
+} from './rejected.ts';
 import type { StagedFileCleaner } from './stale-stages.ts';
 import {
   createMarker,
@@ -116,7 +123,8 @@ export class TargetFile {
   #isSwapped = false;
   /** Whether a reload was already pending before the last write. */
   #wasPending = false;
-  #rejection: string | undefined;
+  #rejections: Rejections = {};
+  #isCorrected = false;
   /** The mode and owner that the target kept despite an attempt to change them. Rewriting it would not help. */
   #unchangeableAttributes: FileAttributes | undefined;
   /**
@@ -183,7 +191,15 @@ export class TargetFile {
       unproven,
       path: undefined,
     };
+    if (syncOnly) this.#rejections = await readRejections(place.dest);
+    if (this.#isCorrected) await this.#setRejections({ ...this.#rejections, content: undefined });
     if (!current.inSync) {
+      // Without a reload, nothing shows whether the change has been corrected.
+      if (syncOnly && (this.#rejections.edit ?? this.#rejections.content) !== undefined) {
+        throw new GuardError(
+          `the service has rejected the last change to this file; run without --sync-only, or delete ${getRejectionPath(place.dest)}`,
+        );
+      }
       enforceSizeLimit(this.#resource, current.content, content);
       enforceNonEmptyContent(current.content, content, outside);
       if (content !== undefined) checkFormat(this.#resource, content, sealed !== undefined);
@@ -216,7 +232,7 @@ export class TargetFile {
       probes.map((probe) => probe.catch(() => false)),
     );
     this.#dest = dest;
-    this.#rejection = await readRejection(dest);
+    this.#rejections = await readRejections(dest);
     this.#wasPresent = isPresent!;
     return {
       isPending: isPending! && this.#requirements.needsReload,
@@ -252,15 +268,36 @@ export class TargetFile {
     if (content !== undefined) await this.#verifyAttributes(place);
   }
 
-  /** Whether this change or another one of its kind has been rolled back, possibly in an earlier run. */
-  findRejection(change: RejectedChange): 'same' | 'changed' | undefined {
-    return findRejection(this.#rejection, change);
+  /** What the service has rejected, possibly in an earlier run. */
+  get rejections(): Rejections {
+    return this.#rejections;
   }
 
-  async setRejected(change: RejectedChange | undefined): Promise<void> {
-    const record = change && addRejection(this.#rejection, change);
-    if (record !== this.#rejection) await writeRejection(this.#dest, record);
-    this.#rejection = record;
+  /** Whether one of the keys of the rejected content has changed again. */
+  get isCorrected(): boolean {
+    return this.#isCorrected;
+  }
+
+  noteChange(key: string): void {
+    this.#isCorrected ||= this.#rejections.content?.keys.includes(key) === true;
+  }
+
+  /** Other keys keep changing a rejected file, so only those of the first rejection are blamed. */
+  markRejected(kind: ChangeKind, rejection: Rejection): Promise<void> {
+    const { keys } = this.#rejections[kind] ?? rejection;
+    if (kind === 'content') this.#isCorrected = false;
+    return this.#setRejections({ ...this.#rejections, [kind]: { ...rejection, keys } });
+  }
+
+  clearRejections(): Promise<void> {
+    this.#isCorrected = false;
+    return this.#setRejections({});
+  }
+
+  async #setRejections(rejections: Rejections): Promise<void> {
+    const isSame = JSON.stringify(rejections) === JSON.stringify(this.#rejections);
+    this.#rejections = rejections;
+    if (!isSame && !this.#settings.noop) await writeRejections(this.#dest, rejections);
   }
 
   async markUnchecked(): Promise<void> {

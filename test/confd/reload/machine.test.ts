@@ -39,6 +39,7 @@ class Group {
   loaded = new Map<string, string>();
   readonly failuresMs: number[] = [];
   readonly #disk = new Map<string, string>();
+  #wasRunning = true;
   readonly #accepts;
   readonly #options;
 
@@ -51,7 +52,14 @@ class Group {
   offer(contents: Record<string, string>, edit?: string, fallback = 'old'): void {
     const options = { rollback: this.#options.rollback, checksInPlace: false, minReloadIntervalMs: 0 };
     const offers = Object.entries(contents).map(([set, id]) => {
-      const latest = { set, resource: set.split('/')[0]!, id, edit, trigger: id.split(':')[1] };
+      const latest = {
+        set,
+        resource: set.split('/')[0]!,
+        id,
+        edit,
+        trigger: id.split(':')[1],
+        isCorrection: id === 'corrected',
+      };
       return { set, options, candidates: edit ? [latest, { ...latest, id: fallback, edit: undefined }] : [latest] };
     });
     this.run({ kind: 'offer', offers });
@@ -94,8 +102,9 @@ class Group {
       case 'commit':
         return { kind: 'committed' };
       case 'reload': {
-        const isDelivered = this.isRunning;
-        const isOk = isDelivered && this.#accepts(this.#disk);
+        const hasDied = this.#wasRunning && !this.isRunning;
+        this.#wasRunning = this.isRunning;
+        const isOk = this.isRunning && this.#accepts(this.#disk);
         if (isOk) this.loaded = new Map(this.#disk);
         else this.failuresMs.push(this.nowMs);
         this.nowMs += this.reloadMs;
@@ -103,7 +112,7 @@ class Group {
           stage: 'reload',
           message: 'rejected',
           isHarmful: this.#options.isHarmful,
-          isDelivered,
+          hasDied,
         } as const;
         return { kind: 'reloaded', failure: isOk ? undefined : failure, isConfirmed: true };
       }
@@ -314,10 +323,14 @@ describe('bisection', () => {
     const options = { rollback: true, checksInPlace: false, minReloadIntervalMs: 0 };
     const offer = (set: string, id: string, rejection?: 'same' | 'changed') => {
       const candidates = [{ set, resource: 'sites', id, edit: undefined }];
-      return { set, options, candidates, rejections: rejection && { same: [], changed: [], [rejection]: candidates } };
+      const failure = { stage: 'reload', message: 'rejected', hasDied: false } as const;
+      const rejections = rejection && [{ candidate: candidates[0]!, isSame: rejection === 'same', failure }];
+      return { set, options, candidates, rejections };
     };
     const listBad = (kind: 'same' | 'changed') => Array.from({ length: 30 }, (_, i) => offer(kind + i, 'bad', kind));
     group.run({ kind: 'offer', offers: [...listBad('same'), ...listBad('changed'), offer('valid', 'good')] });
+    expect(group.failuresMs).toEqual([]);
+    group.wait(10_000);
     expect(group.loaded).toEqual(new Map([['valid', 'good']]));
   });
 
@@ -441,7 +454,30 @@ describe('a service that is down', () => {
       expect(group.readFile('a/x')).toBe('old');
       group.wait(60_000);
     }
+    group.offer({ 'a/x': 'bad, with another upstream', 'b/x': 'new' });
+    group.wait(60_000);
+    expect([group.readFile('a/x'), group.readFile('b/x')]).toEqual(['old', undefined]);
     group.offer({ 'a/x': 'corrected' });
-    expect(group.readFile('a/x')).toBe('corrected');
+    expect([group.readFile('a/x'), group.readFile('b/x')]).toEqual(['corrected', 'new']);
+  });
+
+  it('is not given the file that it has died of again', () => {
+    const group: Group = createGroup((files) => files.get('a/x') !== 'fatal' || (group.isRunning = false));
+    group.offer({ 'a/x': 'fatal' });
+    group.isRunning = true;
+    group.wait(DAY_MS);
+    expect([group.isRunning, group.readFile('a/x')]).toEqual([true, 'old']);
+    expect(listStatuses(group.state, POLICY).get('a/x')).toMatchObject({ kind: 'failed', retryMs: Infinity });
+  });
+
+  it('gets the changes that were held back soon after it returns', () => {
+    const group = createGroup((files) => files.get('a/x') !== 'uses b' || files.has('b/x'));
+    group.offer({ 'a/x': 'uses b' });
+    group.isRunning = false;
+    group.offer({ 'b/x': 'new' });
+    group.wait(DAY_MS);
+    group.isRunning = true;
+    group.wait(SLOW_BACKOFF.minMs + POLICY.fastBackoff.maxMs);
+    expect(Object.fromEntries(group.loaded)).toEqual({ 'a/x': 'uses b', 'b/x': 'new' });
   });
 });

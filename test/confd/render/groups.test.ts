@@ -161,6 +161,52 @@ describe('a rollback', () => {
     expect(fixture.read('x')).toBe('new');
   });
 
+  describe('and a stop of the service', () => {
+    const once = (options = {}) => fixture.createRenderer(options).once(new AbortController().signal);
+
+    async function rejectAndStop(reload = 'test ! -e OUT/down && ! grep -q bad OUT/x') {
+      await fixture.put({ '/app/a': 'good', '/app/other': '1' });
+      await fixture.writeTemplate('x', '{{getv "/app/a"}} {{getv "/app/other"}}');
+      await defineResource(`reload_cmd = "${reload}"`);
+      const renderer = fixture.start();
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+      await fixture.put({ '/app/a': 'bad' });
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back');
+      await writeFile(fixture.outPath('down'), '');
+      return renderer;
+    }
+
+    it('keeps the working file until the rejected key itself changes', async () => {
+      const renderer = await rejectAndStop();
+      await fixture.put({ '/app/other': '2' });
+      await expect.poll(() => fixture.reloads.length).toBeGreaterThanOrEqual(5);
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back');
+      await expect.poll(() => fixture.read('x')).toBe('good 1');
+      await fixture.put({ '/app/a': 'corrected' });
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('do not work either');
+      await expect.poll(() => fixture.read('x')).toBe('corrected 2');
+    });
+
+    it.each([{}, { syncOnly: true }])('keeps the working file in a later run with %o', async (options) => {
+      await rejectAndStop();
+      await fixture.stop();
+      await fixture.put({ '/app/other': '2' });
+      expect(await once(options)).toBe(1);
+      expect(fixture.read('x')).toBe('good 1');
+    });
+
+    it('recognizes a crash by a reload command that fails in another way', async () => {
+      const renderer = await rejectAndStop(
+        'test -e OUT/down && exit 7; ! grep -q bad OUT/x || { touch OUT/down; exit 52; }',
+      );
+      expect(renderer.status()[0]).toMatchObject({
+        error: { message: expect.stringContaining('went down') },
+        nextRetryMs: undefined,
+      });
+      expect(fixture.read('x')).toBe('good 1');
+    });
+  });
+
   it('does not restore a leftover file for which no reload is pending', async () => {
     await fixture.put({ '/app/a': 'bad' });
     await fixture.writeTemplate('x', '{{getv "/app/a"}}');

@@ -1,7 +1,7 @@
 /** Checks the files that a service would start with. */
 import { check } from '../../cluster/violation.ts';
 import { nowMs } from '../platform/scheduler.ts';
-import { isLoadable, listItemFiles, passesCheck, type ResourceSpec } from './layout.ts';
+import { listItemFiles, passesCheck, type ResourceSpec } from './layout.ts';
 import type { Operator } from './operator.ts';
 import { formatFiles, type Service } from './service.ts';
 
@@ -40,13 +40,16 @@ export class DiskChecker {
   observe(isFaulty: boolean): void {
     const service = this.#service;
     const { disk, spec } = service;
-    const outdated = service.isStopped ? service.resources.flatMap((resource) => this.#listOutdated(resource)) : [];
+    const outdated =
+      service.isStopped && !service.hasRejectionMarker
+        ? service.resources.flatMap((resource) => this.#listOutdated(resource))
+        : [];
     check(
       this.#outdated.observe(outdated.length === 0, isFaulty),
       'newest',
       () => `${spec.name} is down, and has ${formatFiles(disk)} instead of the newest ${outdated.join(', ')}`,
     );
-    const rejected = [...disk].filter(([, text]) => !isLoadable(text) && service.rejected.has(text));
+    const rejected = [...disk].filter(([, text]) => text.split(' ').some((part) => service.rejected.has(part)));
     // Keys that keep changing have one bad file after another tried.
     const isAnother = rejected.length > 0 && rejected[0]![1] !== this.#lastRejected;
     if (isAnother) this.#lastRejected = rejected[0]![1];
@@ -58,27 +61,17 @@ export class DiskChecker {
   }
 
   #listOutdated(resource: ResourceSpec): string[] {
-    const { disk, suspected } = this.#service;
+    const { disk } = this.#service;
     const { template, items } = this.#operator.desired.get(resource)!;
     // Exception: a rollout decides which files a host gets. A bad template is the progress check's business.
     if (resource.takesTurns || !template.text!.startsWith('good')) return [];
-    const isSuspectEdit = [...suspected].some((each) => each.startsWith(`${template.text} `)) && this.#isEdit(resource);
     return [...items].flatMap(([item, versions]) => {
       const { text, sinceMs } = versions.at(-1)!;
       const wanted = text && `${template.text} ${text}`;
-      // A removal has no content by which to tell whether the service has rejected it.
       if (wanted === undefined || (resource.check !== 'none' && !passesCheck(wanted))) return [];
-      const isSuspect = suspected.has(wanted) || isSuspectEdit;
-      return isSuspect || nowMs() - sinceMs < SETTLE_MS
+      return nowMs() - sinceMs < SETTLE_MS
         ? []
         : listItemFiles(resource, item).filter((file) => disk.get(file) !== wanted);
     });
-  }
-
-  /** Whether the service has yet to load the newest template for any of the resource's files. */
-  #isEdit(resource: ResourceSpec): boolean {
-    const { template, items } = this.#operator.desired.get(resource)!;
-    const files = [...items.keys()].flatMap((item) => listItemFiles(resource, item));
-    return files.some((file) => !this.#service.lastLoaded.get(file)?.startsWith(`${template.text} `));
   }
 }

@@ -150,6 +150,16 @@ export const EVENTS: Readonly<Record<string, ReloadEvent>> = {
     await operator.changeKeys([{ resource, item: SINGLE_ITEM, quality: 'good' }]);
   },
   serviceStop: (context) => void stopService(context, pick(context.prng, context.resources)),
+  /** A rejected value is followed by a stop of the service, and perhaps by an edit that changes its file again. */
+  async stopAfterRejection(context) {
+    const { resources, operator, prng } = context;
+    const resource = pick(prng, resources);
+    await operator.changeKeys([{ resource, item: SINGLE_ITEM, quality: pickBadQuality(prng, resource) }]);
+    await sleep(FAULT_MS.max);
+    const host = stopService(context, resource);
+    if (prng.int(2) === 0) host.kill();
+    if (prng.int(2) === 0) operator.editTemplate(resource, 'good');
+  },
   /** The renderer starts before the service. */
   reboot: (context) => stopService(context, pick(context.prng, context.resources)).kill(),
   /** The service stops, and cannot start without a new value. */

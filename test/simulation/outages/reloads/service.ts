@@ -38,9 +38,7 @@ export class Service {
   /** Undefined while the service is down. */
   loaded: Files | undefined;
   lastLoaded: Files = new Map();
-  /** The contents that shared a failed load of the running service. */
-  readonly suspected = new Set<string>();
-  /** The contents that the running service has rejected, as far as the renderer can know and may roll back. */
+  /** The values and templates that the running service has rejected, as far as the renderer can know and may roll back. */
   readonly rejected = new Set<string>();
   /** When a child that had loaded its files last exited. */
   exitedMs = 0;
@@ -54,6 +52,8 @@ export class Service {
   /** Values that no longer let the service start, like an expired password. */
   readonly #obsoleteValues = new Set<string>();
   #child: SimulatedProgram | undefined;
+  /** The files that the service last died of. */
+  #fatalFiles: string | undefined;
   #pendingLoads = 0;
   #hasLoadFailed = false;
   #hasCommandFailed = false;
@@ -114,6 +114,10 @@ export class Service {
     this.rejected.clear();
   }
 
+  get hasRejectionMarker(): boolean {
+    return listFiles(this.directory).some((name) => name.endsWith('-rejected'));
+  }
+
   /** Whether the renderer has a reload to finish. */
   get isPending(): boolean {
     return listFiles(this.directory).some((name) => name.endsWith('-pending'));
@@ -153,6 +157,7 @@ export class Service {
 
   noteNewContent(): void {
     this.#retries.noteNewContent();
+    this.#fatalFiles = undefined;
   }
 
   /** Exception: a file is no longer kept apart once its check or write has failed. */
@@ -320,10 +325,15 @@ export class Service {
 
   #reject(disk: Files): void {
     const changes = [...disk].filter(([file, text]) => this.lastLoaded.get(file) !== text);
-    for (const [, text] of changes) this.suspected.add(text);
     // Exception: a file without `rollback` can fail the rollback too, and a rollout decides by itself.
     const isRestored = this.resources.every(({ rollback, takesTurns }) => rollback && !takesTurns);
-    if (isRestored && reportsFailures(this.spec)) for (const [, text] of changes) this.rejected.add(text);
-    if (this.spec.isFragile) this.stop(this.#prng.int(CRASH_RESTART_MS_MAX));
+    const culprits = changes.flatMap(([, text]) => text.split(' ')).filter((part) => !isLoadable(part));
+    const isKnown = culprits.every((part) => this.rejected.has(part));
+    if (isRestored && reportsFailures(this.spec)) for (const part of culprits) this.rejected.add(part);
+    if (!this.spec.isFragile) return;
+    const files = formatFiles(disk);
+    check(!isKnown || files !== this.#fatalFiles, 'fatal', () => `${this.spec.name} dies of ${files} again`);
+    this.#fatalFiles = changes.length === 1 ? files : undefined;
+    this.stop(this.#prng.int(CRASH_RESTART_MS_MAX));
   }
 }
