@@ -28,7 +28,8 @@
  *   files in place. While there are suspects, it leaves the previous files instead, which have worked since. A
  *   correction is no suspect during an outage.
  * - An outage is retried with the fast backoff, or the slow one if a failed reload harms the service, and at once for
- *   new content, which includes a fallback. The previous files are tried after new content, and after every few retries.
+ *   new content, which includes a fallback. The previous files are tried after new content, when the service returns, and
+ *   after every few retries.
  *
  * Invariants:
  *
@@ -112,6 +113,8 @@ export interface SetState {
 
 export interface ReloadFailure extends RejectedReload {
   readonly isHarmful: boolean;
+  /** Whether the reload has reached a service that the previous one did not. */
+  readonly hasReturned?: boolean;
 }
 
 export interface ReloadRollback {
@@ -429,7 +432,10 @@ function handleFailedReload(state: GroupState, failure: ReloadFailure, policy: P
   if (rollback !== undefined) return recordOutage(state, rollback, policy, nowMs, failure.hasDied);
   const tried = listWritten(state, reloaded);
   const triesPrevious =
-    state.suspects.length > 0 || !hasTried(outage, tried) || (outage!.doublings + 1) % RETRIES_PER_ROLLBACK === 0;
+    state.suspects.length > 0 ||
+    failure.hasReturned ||
+    !hasTried(outage, tried) ||
+    (outage!.doublings + 1) % RETRIES_PER_ROLLBACK === 0;
   // After a failed write, the files on disk may still be those of an edit.
   const mayBeEdit = ({ written }: SetState): boolean => written === undefined || written.edit !== undefined;
   const isRestored = (each: SetState): boolean => triesPrevious && (each.options.rollback || mayBeEdit(each));

@@ -34,6 +34,8 @@ export interface ReloadOutcome {
   readonly error: Error | undefined;
   /** Whether the service has gone down since the previous reload began. */
   readonly hasDied: boolean;
+  /** Whether the action has succeeded, unlike the previous one. */
+  readonly hasReturned: boolean;
   /** Whether success proves that the service uses the files of the resource with these steps. */
   confirms(steps: ReloadSteps): boolean;
 }
@@ -47,7 +49,7 @@ export class ReloadedService {
   #failsOnExit = false;
   #lastAction: CommandResult | undefined;
   #hasActionSucceeded = false;
-  #hasDied = false;
+  #liveness = { hasDied: false, hasReturned: false };
 
   constructor(action: ReloadAction, settings: ServiceSettings, listener: ChildListener) {
     this.#action = action;
@@ -89,7 +91,7 @@ export class ReloadedService {
     this.#failsOnExit = failsOnExit;
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     this.#failsOnExit = false;
-    return { error, confirms, hasDied: this.#hasDied };
+    return { error, confirms, ...this.#liveness };
   }
 
   /** Stops the child, unless `leaveChild` is set. */
@@ -109,7 +111,7 @@ export class ReloadedService {
     if (child !== undefined && confirming.length > 0) child.hasRestarted = false;
     const result = await (action.kind === 'child' ? child!.reload() : runAction(action, timeoutMs));
     this.#exitError = undefined;
-    this.#hasDied = this.#showsDeath(result);
+    this.#liveness = { hasDied: this.#showsDeath(result), hasReturned: result.ok && this.#lastAction?.ok === false };
     this.#lastAction = result;
     this.#hasActionSucceeded ||= result.ok;
     const results = await Promise.all(observations.map((observation) => observation(result)));

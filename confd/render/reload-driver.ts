@@ -251,7 +251,7 @@ export class ReloadDriver {
       dests: entries.flatMap(({ files }) => files.pendingUnits.map(({ resource }) => resource.dest)),
       failsOnExit: owners.some(({ pacing }) => pacing !== undefined),
     });
-    const { error, confirms, hasDied } = outcome;
+    const { error, confirms, hasDied, hasReturned } = outcome;
     const isHarmful = error instanceof HarmfulReloadError;
     this.#lastReload = outcome;
     this.#reloadedMs = performance.now();
@@ -260,7 +260,7 @@ export class ReloadDriver {
       for (const owner of owners) owner.noteReload(rollback !== undefined);
       for (const member of this.#group.members) if (member.crash !== undefined) member.recordRecovery();
     }
-    const failure = error && ({ stage: 'reload', message: error.message, isHarmful, hasDied } as const);
+    const failure = error && ({ stage: 'reload', message: error.message, isHarmful, hasDied, hasReturned } as const);
     if (rollback !== undefined && (failure === undefined || hasDied)) {
       const mark = (each: Candidate) =>
         this.#entries.get(each.set)?.files.markRejected(each, rollback.failure, hasDied);

@@ -225,8 +225,10 @@ export class Checker {
       listItemFiles(resource, item).every((file) => service.loaded?.get(file) === (text && `${template.text} ${text}`)),
     );
     // A host that waits for a halted rollout has not failed.
+    // Exception: a host that has halted a rollout during a fault keeps reporting that, with the files that it had.
+    const mayHaveHalted = resource.takesTurns && Math.max(...eventsMs) < this.#fleetFaultMs;
     const isTruthful = isCurrent
-      ? states.every((state) => state === 'ok')
+      ? mayHaveHalted || states.every((state) => state === 'ok')
       : states.includes('failed') || (resource.takesTurns && states.includes('waiting'));
     if (isTruthful || !isQuiet) this.#truthfulMs.set(resource, nowMs());
     check(
