@@ -17,6 +17,7 @@ import { AcceptedTemplates } from './accepted-templates.ts';
 import { type GroupSettings, ReloadGroup } from './reload-group.ts';
 import type { RendererOptions } from './renderer-options.ts';
 import type { ResourceSet } from './resource-set.ts';
+import type { SavedRecords } from './saved-records.ts';
 import type { KeyReader } from './unit-types.ts';
 
 const TURN_CHECK_MS = 50;
@@ -53,6 +54,11 @@ export class ActiveResources {
     this.#templateDir = resolveTemplateDir(options.confDir);
     this.#templates = new TemplateCache(this.#templateDir);
     this.#accepted = new AcceptedTemplates(options);
+  }
+
+  /** {@link close} waits for their writes. */
+  get records(): SavedRecords {
+    return this.#accepted.records;
   }
 
   /** In the order in which they were added. */

@@ -80,8 +80,8 @@ export class Renderer {
     this.#origin = origin;
     this.#options = options;
     this.#log = options.log;
-    this.#definitions = new ResourceDefinitions(options);
     this.#resources = new ActiveResources(options);
+    this.#definitions = new ResourceDefinitions(options, this.#resources.records);
     this.#reporter = new TemplateReporter(this.#resources, this.#definitions, options);
   }
 

@@ -1,6 +1,6 @@
 /** Small JSON files in the state directory, one for each kind of record and target. No method rejects. */
 import { createHash } from 'node:crypto';
-import { rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readWholeFile } from '../../lib/files/file-operations.ts';
 import { replaceStateFile } from '../../lib/files/replace-file.ts';
@@ -8,7 +8,20 @@ import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 
 const KINDS = ['template', 'typo', 'time'] as const;
-type RecordKind = (typeof KINDS)[number];
+/** A `resources` record belongs to a conf.d directory instead of a target. */
+type RecordKind = (typeof KINDS)[number] | 'resources';
+
+/** Rejects if another user could have written the file. */
+async function readOwnFile(path: string): Promise<Buffer> {
+  const file = await open(path);
+  try {
+    const { uid, mode } = await file.stat();
+    if (uid !== process.geteuid?.() || (mode & 0o022) !== 0) throw new Error(`${path} is writable by another user`);
+    return await file.readFile();
+  } finally {
+    await file.close();
+  }
+}
 
 interface SavedRecordOptions {
   /** If undefined, nothing is read or saved. */
@@ -33,7 +46,9 @@ export class SavedRecords {
   async read(kind: RecordKind, dest: string): Promise<Record<string, unknown>> {
     const path = this.#findPath(kind, dest);
     if (path === undefined) return {};
-    const text = this.#texts.get(path) ?? (await readWholeFile(path).then(String, () => ''));
+    // Resources contain commands, which run as this user.
+    const readFile = kind === 'resources' ? readOwnFile : readWholeFile;
+    const text = this.#texts.get(path) ?? (await readFile(path).then(String, () => ''));
     if (text !== '' && !this.#texts.has(path)) this.#texts.set(path, text);
     return parseObjectOrEmpty(text);
   }
@@ -74,7 +89,7 @@ export class SavedRecords {
       if (this.#texts.get(path) === '') this.#texts.delete(path);
     } catch (error) {
       this.#unsaved.add(path);
-      const message = 'cannot save the last working template, so a restart will forget it; check --state-dir';
+      const message = 'cannot save the last working files, so a restart will forget them; check --state-dir';
       this.#options.log[this.#hasWarned ? 'debug' : 'warn']({ error: toErrorMessage(error) }, message);
       this.#hasWarned = true;
     }

@@ -37,6 +37,8 @@ export interface ConfDirSettings {
   preview?: boolean;
   /** Set if keys come from the environment. */
   environment?: NodeJS.ProcessEnv | undefined;
+  /** By path: the text that stands in for a resource file while that file is invalid. */
+  lastValid?: ReadonlyMap<string, string> | undefined;
 }
 
 export function resolveResourceDir(confDir: string): string {
@@ -51,6 +53,8 @@ export function resolveTemplateDir(confDir: string | undefined): string {
 export interface LoadedResources {
   resources: Resource[];
   errors: ResourceError[];
+  /** By path: the text of each valid resource file. */
+  texts: Map<string, string>;
   /** Warnings about files skipped because of their names, or about a directory with no resources. */
   warnings: DirectoryWarning[];
 }
@@ -113,12 +117,31 @@ export async function loadResources(settings: ConfDirSettings): Promise<LoadedRe
   const { confDir, templates: flags = [] } = settings;
   const resources = flags.map((flag) => createFlagResource(flag, settings));
   if (settings.proxy !== undefined) resources.push(...parseProxyFlag(settings.proxy, settings));
-  if (confDir === undefined || settings.proxy !== undefined) return { resources, errors: [], warnings: [] };
+  const texts = new Map<string, string>();
+  if (confDir === undefined || settings.proxy !== undefined) return { resources, errors: [], texts, warnings: [] };
   const directory = resolveResourceDir(confDir);
   const all = await listDirectory(directory);
   const names = all.filter((name) => detectFormat(name) === 'toml' && !isMountInternal(name));
   const errors: ResourceError[] = [];
   const targets = new Map(flags.map(({ dest }) => [dest, '--template']));
+  const addResources = (file: string, text: string): void => {
+    const found = parseResources(file, text, {
+      templateDir: resolveTemplateDir(confDir),
+      prefix: settings.prefix,
+      prefixMode: settings.prefixMode,
+      preview: settings.preview ?? false,
+      environment: settings.environment,
+    });
+    const dests = found.flatMap(({ templates }) => templates.map(({ dest }) => dest));
+    dests.forEach((dest, index) => {
+      const other = dests.indexOf(dest) < index ? file : targets.get(dest);
+      if (other !== undefined) {
+        throw new ResourceError(file, `template.dest: ${dest} is already the destination of ${other}`);
+      }
+    });
+    for (const dest of dests) targets.set(dest, file);
+    resources.push(...found);
+  };
   for await (const { file, read } of readAhead(
     names.map((name) => join(directory, name)),
     settings.isRunning,
@@ -126,30 +149,25 @@ export async function loadResources(settings: ConfDirSettings): Promise<LoadedRe
     try {
       if (read.status === 'rejected') throw read.reason;
       const text = decodeText(read.value);
-      const found = parseResources(file, text, {
-        templateDir: resolveTemplateDir(confDir),
-        prefix: settings.prefix,
-        prefixMode: settings.prefixMode,
-        preview: settings.preview ?? false,
-        environment: settings.environment,
-      });
-      const dests = found.flatMap(({ templates }) => templates.map(({ dest }) => dest));
-      dests.forEach((dest, index) => {
-        const other = dests.indexOf(dest) < index ? file : targets.get(dest);
-        if (other !== undefined) {
-          throw new ResourceError(file, `template.dest: ${dest} is already the destination of ${other}`);
-        }
-      });
-      for (const dest of dests) targets.set(dest, file);
-      resources.push(...found);
+      addResources(file, text);
+      texts.set(file, text);
     } catch (error) {
       errors.push(error instanceof ResourceError ? error : new ResourceError(file, toErrorMessage(error)));
+    }
+  }
+  // These come last, so that they never take a destination from a valid file.
+  for (const { file } of errors) {
+    const text = settings.lastValid?.get(file);
+    try {
+      if (text !== undefined) addResources(file, text);
+    } catch {
+      // The file's own error is reported.
     }
   }
   const warnings = await findSkippedFiles(directory, all);
   if (resources.length === 0 && errors.length === 0)
     warnings.push({ file: directory, message: 'no template resources found; nothing to render' });
-  return { resources, errors, warnings };
+  return { resources, errors, texts, warnings };
 }
 
 export interface DirectoryEvents {

@@ -122,7 +122,7 @@ describe('a rejected template edit after a restart', () => {
   it('removes the copy with its resource', async () => {
     const renderer = fixture.start();
     await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-    expect(await listSaved()).toHaveLength(1);
+    expect(await listSaved()).toHaveLength(2);
     await rm(join(fixture.directory, 'conf.d/x.toml'));
     await expect.poll(listSaved).toEqual([]);
   });
