@@ -45,7 +45,9 @@ export class TemplateRun {
   #savedTime: RenderTime | undefined;
   #latestTemplate: CompiledTemplate | undefined;
   /** Set if the last render failed with the newest version; `template` is undefined if its file is invalid. */
-  #latestTemplateFailure: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
+  #latestTemplateFailure:
+    | { readonly template: CompiledTemplate | undefined; readonly error: unknown; readonly isRejected?: boolean }
+    | undefined;
   #lastRender: DecryptingRender | undefined;
   #typo: RejectedEdit | undefined;
 
@@ -203,7 +205,9 @@ export class TemplateRun {
       if (rendered !== undefined && this.fallbackFailure?.stage === 'render') this.#fallbackFailure.clear();
       return rendered;
     } catch (error) {
-      if (!this.lacksNames) this.#latestTemplateFailure = { template, error };
+      // A GuardError follows a successful run, and possibly a run of the accepted version.
+      const isRejected = this.#lastRender.isRejected && !(error instanceof GuardError);
+      if (!this.lacksNames) this.#latestTemplateFailure = { template, error, isRejected };
       return undefined;
     }
   }
@@ -213,6 +217,8 @@ export class TemplateRun {
    * versions are tracked, because a new key may fix the latest version.
    */
   renderAccepted(tree: KeyTree): RenderResult | undefined {
+    // `fail` and `required` reject the values, so an earlier version must not write them either.
+    if (this.#latestTemplateFailure?.isRejected) return undefined;
     const latest =
       this.#latestTemplateFailure === undefined ? this.#latestTemplate : this.#latestTemplateFailure.template;
     if (this.#acceptedTemplate === undefined || this.#acceptedTemplate === latest) return undefined;

@@ -60,6 +60,11 @@ function withHint<T>(engine: EngineSetting, run: () => T): T {
   }
 }
 
+/** Whether a template has rejected its input with `fail` or `required`. */
+export function isRejection({ cause }: Error): boolean {
+  return cause instanceof GoRejectedError;
+}
+
 /** Whether a template has rejected its input with a fixed message, which cannot contain a secret. */
 export function isLiteralRejection({ cause }: Error): boolean {
   return cause instanceof GoRejectedError && cause.isLiteral;

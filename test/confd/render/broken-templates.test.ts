@@ -2,12 +2,16 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { SecretKeys } from '../../../client/secrets/secret-keys.ts';
+import { SecretKeyFile } from '../../../confd/keys/secret-key-file.ts';
 import type { AcceptedVersions } from '../../../confd/render/accepted-templates.ts';
 import type { Logger } from '../../../lib/log/log.ts';
 import { silentLogger } from '../../../lib/log/log.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { RendererFixture } from '../renderer-fixture.ts';
 
+const KEY_LINE = SecretKeys.generateKeyLine('k1');
+const KEYS = SecretKeys.parse(KEY_LINE, 'keys');
 const LIST_TEMPLATE = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';
 const LIST_HBS = '{{#gets "/up/*"}}server {{value}};\n{{/gets}}';
 
@@ -141,6 +145,39 @@ describe('a template that breaks', () => {
     await fixture.put({ '/up/a': 'two words' });
     await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
     expect(fixture.read('f')).toBe('{"a": 2}');
+  });
+
+  it('does not bypass a new `required` with its earlier version after a restart', async () => {
+    const runOnce = () => fixture.createRenderer().once(new AbortController().signal);
+    await fixture.put({ '/up/h': 'db1' });
+    await write('main', 'host={{getv "/up/h" ""}}');
+    await defineResource();
+    expect(await runOnce()).toBe(0);
+    await write('main', 'host={{getv "/up/h" "" | required "set h"}}');
+    await fixture.client.delete('/up/h');
+    expect([await runOnce(), fixture.read('f')]).toEqual([1, 'host=db1']);
+  });
+
+  it.each([
+    ['plain', (text: string) => text],
+    ['encrypted', (text: string) => KEYS.encrypt(text)],
+  ])('does not bypass a new `fail` with its earlier version: %s values', async (_name, encode) => {
+    const keyPath = join(fixture.directory, 'keys');
+    await writeFile(keyPath, KEY_LINE, { mode: 0o600 });
+    await fixture.put({ '/up/n': encode('150') });
+    await write('main', '{{getv "/up/n"}}');
+    await defineResource();
+    const renderer = fixture.start({ keyFile: await SecretKeyFile.read(keyPath, silentLogger) });
+    await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+    await write('main', '{{$n := getv "/up/n"}}{{if gt (atoi $n) 100}}{{fail (print $n " is too high")}}{{end}}{{$n}}');
+    await expect.poll(() => renderer.status()[0]?.state).toBe('failed');
+    expect(renderer.status()[0]?.error?.message).not.toContain('last working version');
+    await fixture.put({ '/up/n': encode('99999') });
+    const seen = fixture.failures.length;
+    await expect.poll(() => fixture.failures.length).toBeGreaterThan(seen + 2);
+    expect(fixture.read('f')).toBe('150');
+    await fixture.put({ '/up/n': encode('50') });
+    await expect.poll(() => [fixture.read('f'), renderer.status()[0]?.state]).toEqual(['50', 'in sync']);
   });
 
   it('is logged once and published as failed', async () => {
