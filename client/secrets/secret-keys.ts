@@ -4,7 +4,12 @@
  */
 import { hkdfSync, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { ENCRYPTED_PATTERN, SEALED_PATTERN } from '../../model/config/encrypted-value.ts';
+import {
+  containsDamagedCiphertext,
+  DAMAGED_REASON,
+  ENCRYPTED_PATTERN,
+  SEALED_PATTERN,
+} from '../../model/config/encrypted-value.ts';
 import { decryptData, encryptData } from './aes-gcm.ts';
 import { SpringCipher } from './spring-cipher.ts';
 
@@ -111,6 +116,7 @@ export class SecretKeys {
    * decrypted.
    */
   decrypt(text: string, onDecrypted?: (secret: string) => void): string {
+    rejectDamaged(text);
     return text.replace(ENCRYPTED_PATTERN, (whole, name: string, data: string, hex: string | undefined) => {
       // Without the Spring password, leave the value for the application to decrypt.
       if (hex !== undefined && this.#spring === undefined && this.#keys.size > 0) return whole;
@@ -125,6 +131,7 @@ export class SecretKeys {
    * Spring cannot read any other format.
    */
   reencrypt(text: string): string {
+    rejectDamaged(text);
     return text.replace(SEALED_PATTERN, (_, name: string, data: string) => this.encrypt(this.#decrypt(name, data)));
   }
 
@@ -152,6 +159,10 @@ export class SecretKeys {
       `cannot decrypt with key ${name} in ${this.#file}: the key is wrong or the value was modified`,
     );
   }
+}
+
+function rejectDamaged(text: string): void {
+  if (containsDamagedCiphertext(text)) throw preconditionError(`${DAMAGED_REASON}; encrypt the secret again`);
 }
 
 const preconditionError = (text: string): Error => otherError(GrpcStatus.FAILED_PRECONDITION, text);
