@@ -62,6 +62,11 @@ it('starts a service only with its rendered file, and without the store on later
   expect(await readLog('nginx')).not.toContain('Started');
   await host.run(publish!);
   await expect.poll(request, POLL_OPTIONS).toBe('hello');
+  await expect.poll(() => readLog('roster-confd'), POLL_OPTIONS).toMatch(/\breloaded\b/);
+  const confirmed = await host.run('rosterctl config publish /config/shop/ greeting=hi -m Second --wait 2>&1');
+  expect([confirmed, await request()]).toEqual([expect.stringContaining('1 of 1 instance updated'), 'hi']);
+  await host.run(publish!);
+  await expect.poll(request, POLL_OPTIONS).toBe('hello');
 
   await host.run(`systemctl stop roster-confd; ${publish!.replace('hello', 'changed')} systemctl stop roster`);
   await boot();
