@@ -55,7 +55,10 @@ export function describeTemplate(
   const units = [...template.units];
   const histories = units.map(({ history }) => history);
   const statuses = template.status();
-  const failure = statuses.find((status) => status.error !== undefined)?.error ?? rejection;
+  const failed = statuses.find((status) => status.error !== undefined);
+  const failure = failed?.error ?? rejection;
+  // With `for_each`, `dest` is only a pattern.
+  const failedFile = failed === undefined || failed.dest === dest ? '' : `${failed.dest}: `;
   const error = isBrief ? failure && summarizeFailure(failure) : failure;
   const routing = template.describeRouting();
   const action = reloads.action && expandActionPlaceholders(reloads.action, dest);
@@ -80,7 +83,7 @@ export function describeTemplate(
     routing: isBrief ? routing && summarizeRouting(routing) : routing,
     state: error !== undefined ? 'failed' : isDone ? 'ok' : 'waiting',
     revision: findLatest(histories.map(({ revision }) => revision)),
-    error: error && truncateText(`${error.stage}: ${error.message}`),
+    error: error && truncateText(`${error.stage}: ${failedFile}${error.message}`),
     nextRetry: error && toIsoTime(reloads.retryAtMs),
     renderedAt: toIsoTime(findLatest(histories.map(({ renderedAtMs }) => renderedAtMs))),
     writtenAt: toIsoTime(findLatest(histories.map(({ writtenAtMs }) => writtenAtMs))),

@@ -1,6 +1,7 @@
 /** The messages and the JSON output of `--wait`. */
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ReleaseState } from '../../../model/releases/state.ts';
+import { SERVICE_DOWN_OUTCOME } from '../../../model/renderer-report.ts';
 import { isFinished, type Row } from '../../../model/rollout-status/rows.ts';
 import type { RolloutVerdict, WaitProgress } from '../../../model/rollout-status/wait.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
@@ -28,6 +29,11 @@ export interface WaitResult extends Omit<WaitProgress, 'verdict'> {
 const UNCONFIRMED_ADVICE = [
   'The change is stored. To confirm reloads, set confirm_reload or probe_cmd in',
   'the resource. To accept them unconfirmed, add --allow-unconfirmed.',
+];
+
+const SERVICE_DOWN_ADVICE = [
+  'The change is stored, but not confirmed. Check that the service is running.',
+  'The renderer retries the reload.',
 ];
 
 const formatNames = (rows: readonly Row[]): string => sanitizeForTerminal(formatNameList(listNames(rows)));
@@ -78,6 +84,8 @@ export function explainFailure({ verdict, state, awaited, denied }: WaitResult):
       return `the rollout halted after ${formatCount(awaited)}: ${summary}.${indent(details)}`;
     }
     case 'rejected':
+      if (verdict.why.endsWith(SERVICE_DOWN_OUTCOME))
+        return `${sanitizeForTerminal(verdict.instance)} cannot reload its service:${indent([sanitizeForTerminal(verdict.why), ...SERVICE_DOWN_ADVICE])}`;
       return `${sanitizeForTerminal(verdict.instance)} rejected the change:\n  ${sanitizeForTerminal(verdict.why)}${undo}`;
     case 'unhealthy':
       return `${tally}; still unhealthy: ${formatNames(pending)}${undo}`;
