@@ -80,7 +80,7 @@ export function formatStatusTable({ resources, files, trouble, readers }: Status
   const broken = files.map(({ error }) => `invalid resource file: ${error}`);
   const unconfirmed = resources
     .filter(({ reloadConfirmed }) => reloadConfirmed === false)
-    .map(({ dest }) => `${dest}: reload sent, not confirmed; set confirm_reload in its resource`);
+    .map(({ dest }) => `${dest}: reload sent, not confirmed; set confirm_reload or probe_cmd in its resource`);
   const halted = resources
     .filter(({ rollout, rolloutBlocked }) => rollout === 'halted' || rolloutBlocked)
     .map(

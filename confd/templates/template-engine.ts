@@ -50,7 +50,8 @@ function withHint<T>(engine: EngineSetting, run: () => T): T {
     return run();
   } catch (error) {
     if (!(error instanceof TemplateError || error instanceof GoTemplateError)) throw error;
-    if (engine === 'consul' || typeof engine === 'object' || error instanceof GoRejectedError)
+    const isAboutValues = error instanceof GoRejectedError || error.message.includes('key does not exist');
+    if (engine === 'consul' || typeof engine === 'object' || isAboutValues)
       throw new TemplateError(error.message, { cause: error, place: error.place });
     const other = engine === 'go' ? 'handlebars' : 'go';
     const hint =

@@ -30,8 +30,9 @@ export function writeYaml(value: GoValue, budget: Budget): ByteString {
     const buffer = Buffer.from(text, 'latin1');
     if (!isUtf8(buffer)) throw new GoCallError('a string that is not UTF-8 cannot be encoded as YAML');
     const scalar = new Scalar(buffer.toString());
-    // The value of a block scalar would depend on the text that the template puts after it. `<<` is the merge key.
-    if (text.includes('\n') || text === '<<') scalar.type = Scalar.QUOTE_DOUBLE;
+    // The value of a block scalar would depend on the text that the template puts after it. In YAML 1.1, `<<` is the merge
+    // key, and `=` is the default value key.
+    if (text.includes('\n') || text === '<<' || text === '=') scalar.type = Scalar.QUOTE_DOUBLE;
     return scalar;
   };
   const convert = (item: GoValue, depth: number): unknown => {

@@ -78,11 +78,12 @@ describe('engine selection', () => {
     expect(warning('{{getv "/host"}}')).toBeUndefined();
   });
 
-  it('is reported in every error, along with the setting that selects the other engine', () => {
+  it('is reported in errors other than a missing key, along with the setting that selects the other engine', () => {
     const go = '(parsed as a Go template; if the file is Handlebars, set engine = "handlebars" in the resource)';
     expect(() => run('{{range}}')).toThrow(go);
     expect(() => run('{{$x := getv "/none"}}')).toThrow(TemplateError);
-    expect(() => run('{{$x := getv "/none"}}')).toThrow(go);
+    expect(() => run('{{$x := getv "/none"}}')).toThrow(/key does not exist: \/none$/);
+    expect(() => run('{{$x := index 1 1}}')).toThrow(go);
     expect(() => run('{{#if}}')).toThrow(
       '(parsed as Handlebars; if the file is a Go template, set engine = "go" in the resource)',
     );

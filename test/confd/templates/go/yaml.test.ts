@@ -41,6 +41,10 @@ it('writes values that YAML 1.1 and 1.2 both read back unchanged', async () => {
   );
 });
 
+it('quotes `=`, which YAML 1.1 reserves', () => {
+  expect(render('{{dict "a" "=" | toYAML}}')).toBe('a: "="');
+});
+
 it('rejects bytes that YAML cannot hold, and output beyond the budget', () => {
   expect(() => render('{{toYaml "\\xff"}}')).toThrow('not UTF-8');
   expect(() => render('{{$l := list 1}}{{range 40}}{{$l = list $l $l}}{{end}}{{toYaml $l}}')).toThrow('the template');
