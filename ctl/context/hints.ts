@@ -6,7 +6,7 @@ import { extractSchemaPrefix } from '../../lib/formats/schema/rejection.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NoSpace:
-    'run rosterctl doctor to check for a full disk or an exceeded quota; if the quota is exceeded, run compaction REV, defrag and alarm disarm, or raise --quota-backend-bytes',
+    'run rosterctl doctor to check for a full disk or an exceeded quota; if the quota is exceeded, delete keys or raise --quota-backend-bytes; on etcd, also run compaction REV, defrag and alarm disarm',
   Corrupt: 'run rosterctl doctor to find the inconsistent member, then replace that member',
   UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or --token-file, or run rosterctl login',
   AuthFailed: 'check the username and password',

@@ -168,7 +168,7 @@ function checkAlarms(report: ClusterReport): DiagnosticFinding[] {
     if (alarm === AlarmType.values.NOSPACE) {
       return errorFinding(
         `member ${name} is out of space, so the cluster is rejecting writes`,
-        'Run rosterctl compaction REV (on etcd, also rosterctl defrag) or raise --quota-backend-bytes, then run rosterctl alarm disarm. If the disk is full, free up space first.',
+        'Delete keys or raise --quota-backend-bytes. If the disk is full, free up space first. On etcd, also run rosterctl compaction REV and rosterctl defrag. On etcd or with --quota-manual-disarm, finish with rosterctl alarm disarm.',
       );
     }
     if (alarm === AlarmType.values.CORRUPT) {

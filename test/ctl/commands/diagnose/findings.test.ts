@@ -79,7 +79,7 @@ describe('doctor', () => {
       'a NOSPACE alarm',
       [buildExamined({ alarms: [{ memberID: 1n, alarm: AlarmType.values.NOSPACE }] })],
       'wrong',
-      /^member m1 \(1\) is out of space.*rosterctl compaction/,
+      /^member m1 \(1\) is out of space.*Delete keys.*rosterctl compaction/,
     ],
     [
       'a CORRUPT alarm',
