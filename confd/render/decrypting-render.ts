@@ -18,7 +18,7 @@ import type { FileContent } from '../targets/target-file.ts';
 import { TemplateError } from '../templates/handlebars.ts';
 import type { NameCache } from '../templates/name-lookups.ts';
 import type { RenderInputs } from '../templates/render-inputs.ts';
-import { type CompiledTemplate, isLiteralRejection, isRejection } from '../templates/template-engine.ts';
+import { type CompiledTemplate, isLiteralRejection, isValueRejection } from '../templates/template-engine.ts';
 import { describeOutOfScopeReads } from './outside-keys.ts';
 
 const REDACTED_OUTPUT = Buffer.from('(hidden: the template cannot be rendered without decrypting its secrets)\n');
@@ -98,7 +98,7 @@ export class DecryptingRender {
       services: this.services,
       routes: this.services,
     });
-    this.isRejected = content instanceof Error && isRejection(content);
+    this.isRejected = content instanceof Error && isValueRejection(content);
     const reader = this.#ciphertextReader;
     const services = reader && new ServiceReader(this.#catalog, reader, this.#resource.holds, false);
     const sealed =

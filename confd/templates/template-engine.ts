@@ -62,7 +62,7 @@ function withHint<T>(engine: EngineSetting, run: () => T): T {
 }
 
 /** Whether a template has rejected its input with `fail` or `required`. */
-export function isRejection({ cause }: Error): boolean {
+export function isValueRejection({ cause }: Error): boolean {
   return cause instanceof GoRejectedError;
 }
 
