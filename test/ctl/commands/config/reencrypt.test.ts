@@ -52,7 +52,7 @@ describe.each(tieredStores)('config reencrypt on %s', (_, start) => {
   it('publishes releases of any size, but not during a canary', async () => {
     await Promise.all(Array.from({ length: 130 }, (_, i) => client.etcd.put(`/b/web/db/${i}`, oldCiphertext)));
     await run('config', 'publish', '/b/web/', '-m', 'First');
-    const config = await client.config('/b/web/', { instance: 'one' });
+    const config = await client.config('/b/web/', { instance: 'one', allowEncrypted: true });
     const canary = () => run('config', 'publish', '/b/web/', 'x=1', '-m', 'Try', '--canary', '1');
     await vi.waitUntil(async () => (await canary()).code === 0, { timeout: 30_000 });
     expect(await reencrypt('/b/web/db/')).toMatchObject({ code: 1, stderr: expect.stringContaining('canary in') });
