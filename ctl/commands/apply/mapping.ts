@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { detectFormat } from '../../../lib/formats/detect-format.ts';
 import { DOCUMENT_SUFFIX, detectDocumentFormat } from '../../../lib/formats/documents/format.ts';
-import { trimEncryptedLine } from '../../../model/config/encrypted-value.ts';
+import { containsDamagedCiphertext, DAMAGED_REASON, trimEncryptedLine } from '../../../model/config/encrypted-value.ts';
 import type { DesiredEntry } from '../../changes/changes.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
@@ -68,6 +68,8 @@ export async function readPairs(
     const other = found.get(pair.key);
     if (other !== undefined)
       throw invalidInputError(`${other.path} and ${pair.path} both map to the key ${byteStringToUtf8(pair.key)}`);
+    if (containsDamagedCiphertext(new TextDecoder().decode(pair.value)))
+      throw invalidInputError(`${pair.path}: key ${byteStringToUtf8(pair.key)}: ${DAMAGED_REASON}`);
     found.set(pair.key, pair);
     if (found.size > KEYS_MAX) throw invalidInputError(`${path} has more than ${KEYS_MAX} keys`);
   }

@@ -134,6 +134,14 @@ it('requires --force in every command that would publish failed values', async (
   expect((await config('rollback')).code).toBe(0);
 });
 
+it('rejects a damaged encrypted value', async () => {
+  expect(await apply({ file: 'sealed(k1.abc\n' })).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('key file: the encrypted value is truncated'),
+  });
+  expect(await readValues(PREFIX)).toEqual({});
+});
+
 it.each([
   ['sealed(k1.abc)\n', 'sealed(k1.abc)'],
   ['sealed(k1.abc)\r\n', 'sealed(k1.abc)'],
