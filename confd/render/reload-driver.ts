@@ -262,9 +262,9 @@ export class ReloadDriver {
     }
     const failure = error && ({ stage: 'reload', message: error.message, isHarmful, hasDied, hasReturned } as const);
     if (rollback !== undefined && (failure === undefined || hasDied)) {
-      const mark = (each: Candidate) =>
+      const mark = async (each: Candidate): Promise<void> =>
         this.#entries.get(each.set)?.files.markRejected(each, rollback.failure, hasDied);
-      await Promise.all(listRestored(rollback).map(async (each) => mark(each)));
+      await Promise.all(listRestored(rollback).map(mark));
     }
     return { kind: 'reloaded', failure, isConfirmed: steps.length > 0 && steps.every(confirms) };
   }

@@ -355,13 +355,13 @@ describe('Renderer with a real store', () => {
   it('runs a reload that was still pending when the previous process exited', async () => {
     await client.put('/app/a', '1');
     const failing = `reload_cmd = "test -e ${outPath('permit')} && echo r >> ${outPath('log')}"`;
-    await writeResource('x', '{{getv "/app/a"}}', failing);
+    await writeResource('x', '{{getv "/app/a"}}', `${failing}\nrollback = false`);
     const first = start();
     await expect.poll(() => reloads.length).toBeGreaterThan(0);
     first.stop.abort();
     await first.done;
     // A process killed between rename and reload leaves the new file and the marker.
-    expect((await readdir(join(directory, 'out'))).sort()).toEqual(['.x.roster-pending', '.x.roster-previous', 'x']);
+    expect((await readdir(join(directory, 'out'))).sort()).toEqual(['.x.roster-pending', 'x']);
     await writeFile(outPath('permit'), '');
     start();
     await expect.poll(() => countLines('log')).toBe(1);
