@@ -357,6 +357,8 @@ describe('a template that breaks', () => {
     const first = fixture.start({ accepted });
     await expect.poll(() => readServers()).toEqual(['server 1;']);
     await rename(join(fixture.directory, 'templates/main'), join(fixture.directory, 'templates/moved'));
+    // The watcher can miss a file that turns into a directory at once.
+    await expect.poll(() => first.status()[0]?.error).toBeDefined();
     await mkdir(join(fixture.directory, 'templates/main'));
     await expect.poll(() => first.status()[0]?.error?.message).toContain('EISDIR');
     await defineResource('backup = true');
