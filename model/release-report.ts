@@ -2,6 +2,9 @@
 
 import { isObject, isRecordOf } from './json.ts';
 
+/** Part of a renderer's error if its service is down, and so has rejected nothing. */
+export const OUTAGE_REASON = 'the previous files do not work either';
+
 export interface Rejection {
   readonly release: number;
   readonly why: string;

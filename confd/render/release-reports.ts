@@ -1,6 +1,6 @@
 /** Reports which releases each template runs, for `--publish`, and rejects a canary that a template cannot use. */
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
-import type { Rejection, ReleaseReport } from '../../model/release-report.ts';
+import { OUTAGE_REASON, type Rejection, type ReleaseReport } from '../../model/release-report.ts';
 import { buildOutcome, isSameApplication, REDACTED_REASON } from '../../model/releases/assignment.ts';
 import { describeDeletion } from '../../model/releases/deletion.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
@@ -66,7 +66,7 @@ export class ReleaseReports {
       if (rejection === undefined) continue;
       // The error text can differ between attempts.
       const earlier = previous.refuses[prefix];
-      refuses[prefix] = earlier?.release === rejection.release ? earlier : rejection;
+      refuses[prefix] = earlier?.release === rejection.release ? earlier : keepOutageReason(rejection, template);
     }
     return { runs, refuses };
   }
@@ -78,6 +78,12 @@ export class ReleaseReports {
       .filter(({ prefix }) => paths.some((path) => path.startsWith(prefix) || isAncestor(path, prefix)))
       .slice(0, REPORTED_CONFIGS_MAX);
   }
+}
+
+/** A shortened or redacted reason must still show that the release is not to blame. */
+function keepOutageReason(rejection: Rejection, { error }: PublishedTemplate): Rejection {
+  if (!error?.includes(OUTAGE_REASON) || rejection.why.includes(OUTAGE_REASON)) return rejection;
+  return { ...rejection, why: `${rejection.why}; ${OUTAGE_REASON}` };
 }
 
 const isAncestor = (path: string, prefix: string): boolean => path.endsWith('/') && prefix.startsWith(path);

@@ -22,7 +22,7 @@ import {
 import type { Configuration } from '../../model/releases/reader.ts';
 import { type Release, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
 import { type CanaryState, getNextRelease } from '../../model/releases/state.ts';
-import { readFailedValues, withFailedRelease } from '../../model/rollout-status/failed-release.ts';
+import { readFailedValues, withFailedCanary, withFailedRelease } from '../../model/rollout-status/failed-release.ts';
 import { LAYERS_KEYWORD } from '../../model/schemas/release-check.ts';
 import { formatSchemaKey } from '../../model/schemas/schema.ts';
 import { haltSource } from '../fleet/halt-source.ts';
@@ -114,7 +114,7 @@ export function abortCanary(
 ): Promise<void> {
   return submitPublication(record?.message ?? '', () => {
     assertCanary(configuration, number);
-    return prepareAbort(configuration, record);
+    return withFailedCanary(new ConsoleStore(), haltSource, configuration, prepareAbort(configuration, record));
   });
 }
 

@@ -3,8 +3,8 @@
  * its changes together, and a different value for any one of them counts as a fix.
  */
 import type { ByteText } from '../byte-text.ts';
-import { isRollbackTarget, type Outcomes } from './outcomes.ts';
-import { type Release, wasEverStable } from './release.ts';
+import { isGoodRelease, type Outcomes } from './outcomes.ts';
+import type { Release } from './release.ts';
 import { decodeValues, diffKeys, type Values } from './values.ts';
 
 export interface FailedValues {
@@ -20,11 +20,11 @@ export function findFailedValues(
   history: readonly Release[],
   outcomes: Outcomes,
 ): FailedValues | undefined {
-  const good = history.filter(({ number, record }) => wasEverStable(record) && !outcomes.has(number));
+  const good = history.filter((each) => isGoodRelease(each, outcomes));
   for (const { number: release, record } of history.toReversed()) {
     if (outcomes.get(release) !== 'failed') continue;
     const failed = decodeValues(record, prefix);
-    const base = history.find((each) => isRollbackTarget(each, release, outcomes));
+    const base = good.find(({ number }) => number < release);
     const keys = diffKeys(decodeValues(base?.record, prefix), failed);
     const repeats = (other: Values): boolean => keys.every((key) => other.get(key) === failed.get(key));
     if (keys.length === 0 || !repeats(values)) continue;
@@ -33,4 +33,16 @@ export function findFailedValues(
     if (!later.some((each) => repeats(decodeValues(each.record, prefix)))) return { release, keys };
   }
   return undefined;
+}
+
+/** Whether a plain rollback from the release `stable` can go to `release`. It goes to the newest that qualifies. */
+export function isRollbackTarget(
+  prefix: ByteText,
+  release: Release,
+  stable: number,
+  history: readonly Release[],
+  outcomes: Outcomes,
+): boolean {
+  if (release.number >= stable || !isGoodRelease(release, outcomes)) return false;
+  return findFailedValues(prefix, decodeValues(release.record, prefix), history, outcomes) === undefined;
 }

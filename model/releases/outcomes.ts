@@ -1,5 +1,6 @@
 /**
- * The releases of a configuration that were replaced while their rollout was stopped. The list has its own key.
+ * The releases of a configuration that were replaced or aborted while they were rejected or their rollout was stopped.
+ * The list has its own key.
  */
 import type { ByteText } from '../byte-text.ts';
 import { isOneOf, parseObjectOrEmpty } from '../json.ts';
@@ -25,11 +26,11 @@ export async function readOutcomes(store: Store, prefix: ByteText): Promise<Outc
   );
 }
 
-export function buildOutcomeWrite(prefix: ByteText, known: Outcomes, release: number, outcome: BadOutcome): Write {
-  const entries = [...[...known].filter(([each]) => each < release), [release, outcome]].slice(-RETAINED_RELEASES_MAX);
+export function buildOutcomeWrite(prefix: ByteText, outcomes: Outcomes): Write {
+  const entries = [...outcomes].sort(([a], [b]) => a - b).slice(-RETAINED_RELEASES_MAX);
   return { key: formatOutcomesKey(prefix), value: JSON.stringify(Object.fromEntries(entries)) };
 }
 
-/** Whether a plain rollback from the release `stable` can go to `release`. It goes to the newest that qualifies. */
-export const isRollbackTarget = ({ number, record }: Release, stable: number, outcomes: Outcomes): boolean =>
-  number < stable && wasEverStable(record) && !outcomes.has(number);
+/** Whether the release was once stable, and is neither failed nor incomplete. */
+export const isGoodRelease = ({ number, record }: Release, outcomes: Outcomes): boolean =>
+  wasEverStable(record) && !outcomes.has(number);

@@ -170,26 +170,26 @@ export class ReleaseReader {
     return { writes, isComplete: true };
   }
 
-  async readSubscribers(state: ReleaseState): Promise<Subscriber[]> {
-    return (await this.readReports(state.prefix))(state);
+  async readSubscribers(state: ReleaseState, revision?: number): Promise<Subscriber[]> {
+    return (await this.readReports(state.prefix, revision))(state);
   }
 
   /**
    * Reads the reports for all configurations under `prefix` in one pass. Rejects if the user may not read any report
    * keys.
    */
-  async readReports(prefix: ByteText): Promise<(state: ReleaseState) => Subscriber[]> {
+  async readReports(prefix: ByteText, revision?: number): Promise<(state: ReleaseState) => Subscriber[]> {
     const store = this.#store;
-    const templates = await readIfPermitted(store, this.#listReports(PUBLISHED_PREFIX));
-    const scoped = this.#listReports(SUBSCRIBERS_PREFIX + prefix);
+    const templates = await readIfPermitted(store, this.#listReports(PUBLISHED_PREFIX, revision));
+    const scoped = this.#listReports(SUBSCRIBERS_PREFIX + prefix, revision);
     const own = await (templates === undefined ? scoped : readIfPermitted(store, scoped));
     const groups = groupReports([...(own ?? []), ...(templates ?? [])]);
     return (state) => listSubscribers(state, groups.get(decodeUtf8(state.prefix) ?? '') ?? []);
   }
 
-  async #listReports(prefix: ByteText): Promise<InstanceReport[]> {
+  async #listReports(prefix: ByteText, revision: number | undefined): Promise<InstanceReport[]> {
     const reports: InstanceReport[] = [];
-    for await (const page of this.#store.list(prefix)) {
+    for await (const page of this.#store.list(prefix, revision === undefined ? {} : { revision })) {
       for (const entry of page) {
         const report = parseReport(entry);
         if (report === undefined) this.#onInvalidRecord(entry.key);

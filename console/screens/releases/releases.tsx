@@ -1,7 +1,7 @@
 /** The releases screen for a configuration: which instances run each release, diffs, and release actions. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { isRollbackTarget } from '../../../model/releases/outcomes.ts';
+import { isRollbackTarget } from '../../../model/releases/failed-values.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
@@ -168,7 +168,7 @@ function Configuration({
   const hasFailed =
     status && entries && judgeStableRelease({ ...status, ...state, stable, entries }, groups) === 'failed';
   const targets = releases
-    .filter((each) => isRollbackTarget(each, record.release, outcomes))
+    .filter((each) => isRollbackTarget(prefix, each, record.release, releases, outcomes))
     .map(({ number }) => number);
   const isDamaged = status?.isDamaged === true;
   const chosen = Number(route.value.query.get('release') ?? canary ?? record.release);

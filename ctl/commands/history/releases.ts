@@ -10,11 +10,11 @@ import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { listEditors } from '../../../model/releases/editors.ts';
-import { type BadOutcome, type Outcomes, readOutcomes } from '../../../model/releases/outcomes.ts';
+import type { BadOutcome, Outcomes } from '../../../model/releases/outcomes.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import type { Configuration, ReleaseReader, StoredRelease } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
-import { judgeStableRelease } from '../../../model/rollout-status/failed-release.ts';
+import { readCurrentOutcomes } from '../../../model/rollout-status/failed-release.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { getTerminalWidth } from '../../changes/plan.ts';
 import type { Context } from '../../context/context.ts';
@@ -86,12 +86,11 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
 }
 
 async function listOutcomes(context: Context, configuration: Configuration): Promise<Outcomes> {
-  const { prefix } = configuration;
-  const recorded = await readOutcomes(openStore(context), prefix);
-  const groups = (await new ProgressReader(context.client, context.call).read(prefix).catch(ignoreDenial)) ?? [];
-  return judgeStableRelease(configuration, groups) === 'failed'
-    ? new Map([...recorded, [getStableRelease(configuration), 'failed']])
-    : recorded;
+  const { haltSource } = new ProgressReader(context.client, context.call);
+  const outcomes = await readCurrentOutcomes(openStore(context), haltSource, configuration);
+  // The rollout of the stable release can still complete.
+  const stable = getStableRelease(configuration);
+  return new Map([...outcomes].filter(([release, outcome]) => release !== stable || outcome === 'failed'));
 }
 
 const UNKNOWN_WRITER: Author = { time: undefined, name: 'unknown users', kind: 'unknown', reason: undefined };

@@ -71,8 +71,14 @@ export async function autoPromote(
     const bar = new ProgressBar(context.io.stderr, 'canary healthy for');
     const onProgress = (ms: number) => bar.show(ms, periodMs, (valueMs) => `${Math.floor(valueMs / 1_000)}s`);
     const watch = new CanaryWatch(context, { ...options, ...started, prefix, leaseLostSignal: lease.lost, onProgress });
-    const { state, problem } = await watch.waitForVerdict().finally(() => bar.end());
-    await endCanary(context, state, problem === undefined ? started.release : state.record.release, { known: true });
+    const { state, problem, hasCrashed } = await watch.waitForVerdict().finally(() => bar.end());
+    await endCanary(
+      context,
+      state,
+      problem === undefined ? started.release : state.record.release,
+      { known: true },
+      hasCrashed,
+    );
     if (problem !== undefined) throw new CommandError(sanitizeForTerminal(problem));
     return started;
   } finally {

@@ -39,6 +39,8 @@ interface CanaryVerdict {
   readonly state: CanaryState;
   /** Undefined if the canaries stayed healthy for the whole period and are known to have been alive at its end. */
   readonly problem: string | undefined;
+  /** Whether an instance has exited, restarted or become unhealthy. */
+  readonly hasCrashed?: boolean;
 }
 
 export class CanaryWatch {
@@ -51,6 +53,7 @@ export class CanaryWatch {
   readonly #subscribers: Map<string, Subscriber>;
   #changes: Awaited<ReturnType<typeof loadCanaryChanges>> | undefined;
   #canaryRevision: number | undefined;
+  #unhealthyAtStart: ReadonlySet<string> | undefined;
   #lastCheck = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
 
   constructor(context: Context, canary: WatchedCanary) {
@@ -104,6 +107,7 @@ export class CanaryWatch {
       if (this.#subscribers.has(subscriber.name)) this.#subscribers.set(subscriber.name, subscriber);
     const canaries = [...this.#subscribers.values()];
     const unhealthy = await this.#health.read(canaries);
+    this.#unhealthyAtStart ??= new Set(unhealthy.keys());
     const { client, call } = this.#context;
     const groups =
       (await readIfPermitted(openStore(this.#context), new ProgressReader(client, call).read(prefix))) ?? [];
@@ -120,7 +124,11 @@ export class CanaryWatch {
       return { state, problem: `the rollout of release ${release} halted: ${cause}` };
     }
     for (const message of describeShortages(paced)) this.#context.warnOnce(message);
-    if (verdict.kind === 'failed') return { state, problem: describeFault(verdict.fault, release, unhealthy) };
+    if (verdict.kind === 'failed') {
+      const { kind, name } = verdict.fault;
+      const hasCrashed = kind !== 'rejected' && kind !== 'not-applied' && !this.#unhealthyAtStart.has(name);
+      return { state, problem: describeFault(verdict.fault, release, unhealthy), hasCrashed };
+    }
     onProgress(verdict.kind === 'healthy' ? Math.min(performance.now() - verdict.sinceMs, periodMs) : 0);
     if (verdict.kind !== 'healthy') return undefined;
 

@@ -37,7 +37,7 @@ import {
   type ReleaseState,
 } from '../../../model/releases/state.ts';
 import { hasSharedName, type Subscriber } from '../../../model/releases/subscribers.ts';
-import { withFailedRelease } from '../../../model/rollout-status/failed-release.ts';
+import { withFailedCanary, withFailedRelease } from '../../../model/rollout-status/failed-release.ts';
 import { isCanaryTrack } from '../../../model/rollouts/change.ts';
 import { readPause } from '../../../model/rollouts/operations.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
@@ -82,6 +82,8 @@ interface PublishRequest {
   readonly lease: bigint;
   /** The canary release that must be in progress, or null to require that no canary is in progress. */
   readonly expectedCanary?: number | null;
+  /** For an abort: whether the caller has seen the canary take an instance down. */
+  readonly hasCrashed?: boolean;
 }
 
 const ATTEMPTS_MAX = 10;
@@ -99,9 +101,17 @@ export function endCanary(
   state: CanaryState,
   release: number,
   flags: PublishFlags,
+  hasCrashed = false,
 ): Promise<PublishOutcome | undefined> {
   const ref = { prefix: state.prefix, release };
-  return publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: state.canary.release });
+  return publish(context, {
+    place: ref,
+    edits: new Map(),
+    flags,
+    lease: 0n,
+    expectedCanary: state.canary.release,
+    hasCrashed,
+  });
 }
 
 /** Returns undefined if only the plan was shown. */
@@ -252,13 +262,15 @@ async function advanceCanary(
   state: Configuration & CanaryState,
   record: ReleaseRecord | undefined,
   plan: Plan,
-  { flags, lease }: PublishRequest,
+  { flags, lease, hasCrashed }: PublishRequest,
 ): Promise<PublishOutcome | undefined> {
   const { release } = state.canary;
   const stable = state.record.release;
   if (record === undefined) {
     const abort = prepareAbort(state, await openReader(context).readRelease(state.prefix, release));
-    return (await submitPublication(context, abort, flags))
+    const { haltSource } = new ProgressReader(context.client, context.call);
+    const complete = await withFailedCanary(openStore(context), haltSource, state, abort, hasCrashed);
+    return (await submitPublication(context, complete, flags))
       ? { kind: 'aborted', release: stable, canary: release }
       : undefined;
   }

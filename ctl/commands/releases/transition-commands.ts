@@ -3,7 +3,8 @@
  * regardless of the current state.
  */
 import type { Command } from 'commander';
-import { isRollbackTarget, readOutcomes } from '../../../model/releases/outcomes.ts';
+import { isRollbackTarget } from '../../../model/releases/failed-values.ts';
+import { readOutcomes } from '../../../model/releases/outcomes.ts';
 import { assertNoCanary } from '../../../model/releases/publication.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { wasEverStable } from '../../../model/releases/release.ts';
@@ -25,6 +26,12 @@ import { loadConfiguration, openReader, openStore, parseConfigRef, requireReleas
 import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
 
 type RollbackFlags = PublishFlags & { to?: number };
+
+const SKIP_REASONS = {
+  failed: 'failed',
+  incomplete: 'was not rolled out completely',
+  repeats: 'has the values of a failed release',
+} as const;
 
 export function addTransitionCommands(config: Command, context: Context): void {
   const add = <Flags>(
@@ -149,17 +156,13 @@ async function rollBack(
 
 async function findRollbackTarget(context: Context, { prefix, record }: ReleasedState): Promise<number> {
   const outcomes = await readOutcomes(openStore(context), prefix);
-  if (!outcomes.has(record.previous)) return record.previous;
-  for await (const page of openReader(context).readHistoryPages(prefix)) {
-    const found = page.find((release) => isRollbackTarget(release, record.previous, outcomes));
-    if (found === undefined) continue;
-    for (const [release, outcome] of outcomes) {
-      if (release > found.number && release < record.release)
-        context.warn(
-          `Skipping release ${release}, which ${outcome === 'failed' ? 'failed' : 'was not rolled out completely'}.`,
-        );
-    }
-    return found.number;
+  if (outcomes.size === 0) return record.previous;
+  const history = await openReader(context).readHistory(prefix);
+  for (const release of history) {
+    const { number } = release;
+    if (isRollbackTarget(prefix, release, record.release, history, outcomes)) return number;
+    if (number >= record.release || !wasEverStable(release.record)) continue;
+    context.warn(`Skipping release ${number}, which ${SKIP_REASONS[outcomes.get(number) ?? 'repeats']}.`);
   }
   const failure = new CommandError(
     `every earlier release of ${formatDisplayKey(prefix)} has failed or is incomplete`,

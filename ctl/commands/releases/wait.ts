@@ -61,6 +61,11 @@ export function addWaitFlags(command: Command): Command {
     });
 }
 
+/** Rejects if the user may not read the reports, so that a command can fail before it writes. */
+export async function assertCanWait(context: Context, prefix: ByteString): Promise<void> {
+  await openReader(context).readReports(prefix);
+}
+
 /** Does nothing without `--wait`. Must be called immediately after the change. */
 export async function waitForRollout(
   context: Context,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { findFailedValues } from '../../../model/releases/failed-values.ts';
+import { findFailedValues, isRollbackTarget } from '../../../model/releases/failed-values.ts';
 import type { BadOutcome } from '../../../model/releases/outcomes.ts';
 
 /** `x=1 y=2` as pairs. */
@@ -36,4 +36,14 @@ it.each<[string, string[], string]>([
   ['anything after a failure that changed nothing', ['x=1', '!x=1'], 'x=1'],
 ])('accepts %s', (_, releases, candidate) => {
   expect(find(releases, candidate)).toBeUndefined();
+});
+
+it('does not roll back to an earlier release that has the failed values', () => {
+  const history = ['50', '10', '50']
+    .map((pool, on) => {
+      return { number: on + 1, record: { message: '', by: '', at: '', on, values: { pool } } };
+    })
+    .reverse();
+  const targets = history.filter((each) => isRollbackTarget('', each, 4, history, new Map([[3, 'failed']])));
+  expect(targets.map(({ number }) => number)).toEqual([2]);
 });
