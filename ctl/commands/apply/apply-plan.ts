@@ -23,6 +23,8 @@ export interface ApplyPlan {
   records: KeyEdit[];
   /** Keys written by `apply` whose ownership record is being removed. */
   prunedKeys: ByteString[];
+  /** Keys that get a value again that a rollback undid. */
+  repeatedKeys: ByteString[];
   unchanged: number;
   /** Number of previously applied keys that are no longer in the directory but are not being pruned. */
   unprunedCount: number;
@@ -55,6 +57,7 @@ export function computeApplyPlan({
     conflicts: [],
     records: [],
     prunedKeys: [],
+    repeatedKeys: [],
     unchanged: 0,
     unprunedCount: 0,
     unmanagedCount: 0,

@@ -1,10 +1,10 @@
 /**
- * Settles the conflicts of a plan with the release history. A hotfix is a conflict. A rollback is one only while the
- * directory still has every value that the rollback undid.
+ * Settles the conflicts of a plan with the release history. A hotfix is a conflict. A rollback is one only until the
+ * directory fixes the release that it was aimed at.
  */
 import type { KeyValue } from '../../../client/index.ts';
 import { toEntry } from '../../../client/kv/model-store.ts';
-import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
+import { type ByteString, fromByteString, toByteString } from '../../../core/util/bytes.ts';
 import type { KeyOrigins, ValueOrigin } from '../../../model/releases/key-origins.ts';
 import type { DesiredEntry, KeyEdit } from '../../changes/changes.ts';
 import type { ApplyConflict, ApplyPlan } from './apply-plan.ts';
@@ -18,6 +18,8 @@ export interface ConflictInput {
   readonly origins: KeyOrigins | undefined;
   /** The keys that must not be pruned, each with the reason. */
   readonly foreignKeys: ReadonlyMap<ByteString, string>;
+  /** The keys that must not be overwritten, each with the reason. */
+  readonly neighborKeys: ReadonlyMap<ByteString, string>;
   readonly force: boolean;
   readonly forcedKeys: ReadonlySet<ByteString>;
 }
@@ -29,20 +31,21 @@ export function isLastApplied(record: OwnershipRecord | undefined, value: Uint8A
 }
 
 export function settleConflicts(plan: ApplyPlan, input: ConflictInput): ApplyPlan {
-  const { owned, foreignKeys, force, forcedKeys } = input;
+  const { owned, foreignKeys, neighborKeys, force, forcedKeys } = input;
   const origins = findOrigins(plan, input);
-  const fixed = findFixedRollbacks(origins, input);
+  const repeated = findRepeatedKeys(origins, input);
+  const isFixed = isRollbackFixed(origins, repeated, input);
   const judge = (change: KeyEdit, why: string | undefined): ApplyConflict | undefined => {
     const { key, after } = change;
     if (force) return undefined;
     const [origin, record] = [origins.get(key), owned.get(key)];
-    const undoneBy = record && origin?.undoneBy;
-    if (undoneBy !== undefined && !fixed.has(undoneBy.number)) {
+    const undoneBy = record && origin?.undone?.rollback;
+    if (undoneBy !== undefined && repeated.has(key) && !isFixed) {
       const { on, by } = undoneBy.record;
       return { kind: 'rollback', change, why: `rolled back from release ${on}`, release: undoneBy.number, by };
     }
     if (forcedKeys.has(key)) return undefined;
-    const foreign = after === undefined ? foreignKeys.get(key) : undefined;
+    const foreign = (after === undefined ? foreignKeys : neighborKeys).get(key);
     if (foreign !== undefined) return { kind: 'source', change, why: foreign };
     const replacesRollback = record !== undefined && origin?.isRollback && !isLastApplied(record, after?.value);
     if (why === undefined || undoneBy !== undefined || replacesRollback) return undefined;
@@ -55,6 +58,7 @@ export function settleConflicts(plan: ApplyPlan, input: ConflictInput): ApplyPla
     if (conflict === undefined) settled.changes.push(change);
     else settled.conflicts.push(conflict);
   }
+  if (!force) settled.repeatedKeys = settled.changes.map(({ key }) => key).filter((key) => repeated.has(key));
   return settled;
 }
 
@@ -73,17 +77,32 @@ function findOrigins(plan: ApplyPlan, { current, owned, origins }: ConflictInput
   return found;
 }
 
-/** Returns the rollbacks for which the directory has changed or reverted at least one of the undone values. */
-function findFixedRollbacks(
+/** Returns the keys for which the directory has a value that a rollback undid. */
+function findRepeatedKeys(
   origins: ReadonlyMap<ByteString, ValueOrigin>,
   { wanted, owned }: ConflictInput,
-): Set<number> {
+): Set<ByteString> {
   const values = new Map(wanted.map(({ key, value }) => [key, value]));
-  const fixed = new Set<number>();
-  for (const [key, { undoneBy }] of origins) {
-    const record = owned.get(key);
-    if (undoneBy !== undefined && record !== undefined && !isLastApplied(record, values.get(key)))
-      fixed.add(undoneBy.number);
+  const repeated = new Set<ByteString>();
+  for (const [key, { undone }] of origins) {
+    const [record, value] = [owned.get(key), values.get(key)];
+    if (undone === undefined || record === undefined) continue;
+    if (isLastApplied(record, value) || undone.values.has(value && toByteString(value))) repeated.add(key);
   }
-  return fixed;
+  return repeated;
+}
+
+/**
+ * A rollback is aimed at a failed release, whose values are rejected by a check of their own. Without one, it is aimed
+ * at the earliest release that it undid, because undoing only the later ones would have been enough otherwise.
+ */
+function isRollbackFixed(
+  origins: ReadonlyMap<ByteString, ValueOrigin>,
+  repeated: ReadonlySet<ByteString>,
+  { owned }: ConflictInput,
+): boolean {
+  const changes = [...origins].flatMap(([key, { undone }]) => (undone && owned.has(key) ? { key, ...undone } : []));
+  if (changes.every(({ followsFailure }) => followsFailure)) return true;
+  const earliest = changes.reduce((least, { since }) => Math.min(least, since), Number.POSITIVE_INFINITY);
+  return changes.some(({ key, since }) => since === earliest && !repeated.has(key));
 }

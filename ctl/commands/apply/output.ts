@@ -8,6 +8,7 @@ import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { type PublishOutcome, showOutcome } from '../releases/outcome.ts';
+import { formatNameList } from '../services/format.ts';
 import type { ApplyConflict, ApplyPlan } from './apply-plan.ts';
 
 function describeConflict({ why, release, by }: ApplyConflict): string {
@@ -46,6 +47,11 @@ export class ApplyOutput {
     await showPlan(this.#context, plan, this.#flags);
     const described = conflicts.map((conflict) => ({ ...conflict, why: describeConflict(conflict) }));
     showConflicts(this.#context, described, this.#flags);
+  }
+
+  warnRepeated(): void {
+    const names = this.#plan.repeatedKeys.map((key) => formatDisplayKey(key.slice(this.#prefix.length)));
+    if (names.length > 0) this.#context.warn(`Warning: applying rolled-back changes again: ${formatNameList(names)}`);
   }
 
   /** Shows the result of a run that published no release. `text` is printed only in the simple format. */

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import type { KeyValue, RequestOp } from '../../../client/index.ts';
-import { prefixRange } from '../../../client/kv/key.ts';
+import { prefixRange, type RequestRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
 import { del, put } from '../../../client/kv/txn.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
@@ -19,7 +19,7 @@ export interface OwnershipRecord {
   hash: string;
   /** False if the key already had the desired value when it was first seen. Such keys are never deleted. */
   written: boolean;
-  /** The stored record, or undefined for a key that was restored by a rollback. */
+  /** The stored record, or undefined for a key that a rollback restored, or that was applied with the parent prefix. */
   pair: KeyValue | undefined;
 }
 
@@ -33,10 +33,14 @@ export class OwnershipStore {
     this.#recordPrefix = formatAppliedPrefix(name, prefix);
   }
 
-  /** Returns the ownership records, indexed by managed key. */
-  async read(context: Context, revision: number): Promise<Map<ByteString, OwnershipRecord>> {
+  get range(): RequestRange {
+    return prefixRange(fromByteString(this.#recordPrefix));
+  }
+
+  /** Returns the ownership records of the keys under `under`, indexed by managed key. */
+  async read(context: Context, revision: number, under = this.#prefix): Promise<Map<ByteString, OwnershipRecord>> {
     const owned = new Map<ByteString, OwnershipRecord>();
-    const range = prefixRange(fromByteString(this.#recordPrefix));
+    const range = prefixRange(fromByteString(this.#toRecordKey(under)));
     for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
       for (const pair of kvs) {
         owned.set(this.#prefix + pair.key.slice(this.#recordPrefix.length), { ...parseRecord(pair.value), pair });

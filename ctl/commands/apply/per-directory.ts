@@ -1,14 +1,14 @@
 /** `apply --per-directory`: applies each subdirectory to its own prefix, so that each service has its own releases. */
 import { ignoreDenial } from '../../../client/kv/denial.ts';
-import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isTransient, RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { quoteShellWord } from '../../../core/util/shell-words.ts';
 import { listAppliedSubdirectories } from '../../../model/releases/applied.ts';
 import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
+import { EXIT_HAS_CHANGES } from '../../changes/plan.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
-import { openReader, openStore } from '../releases/releases.ts';
+import { openStore } from '../releases/releases.ts';
 import { waitForRollout } from '../releases/wait.ts';
 import { formatNameList } from '../services/format.ts';
 import type { ApplyFlags } from './flags.ts';
@@ -35,7 +35,9 @@ const formatNames = (list: readonly Subdirectory[]): string => formatNameList(li
 export async function applyPerDirectory(context: Context, root: Root, flags: ApplyFlags): Promise<void> {
   const subdirectories = splitByDirectory(context, root);
   const prepared = await prepareAll(context, subdirectories, flags);
-  await warnRemoved(context, root.prefix, subdirectories, flags.name);
+  const removed = await listRemoved(context, root.prefix, subdirectories, flags);
+  warnRemoved(context, removed, flags.name);
+  if (flags.plan && flags.prune && removed.length > 0) context.exitCode = EXIT_HAS_CHANGES;
   if (flags.plan) return;
   const applied = await commitAll(prepared);
   if (flags.wait) await waitForAll(applied, flags);
@@ -60,6 +62,7 @@ function splitByDirectory(context: Context, { path, prefix, desired }: Root): Su
       name,
       location,
       prefix: prefix + directory,
+      parent: prefix,
       desired: entries,
       reporter: new LabeledContext(context, name),
     };
@@ -105,15 +108,13 @@ async function commitAll(all: readonly Prepared[]): Promise<Applied[]> {
   return applied;
 }
 
-/** Includes unchanged subdirectories, so that a retried job fails again while a rollout is halted. */
+/** Includes unchanged subdirectories, so that a retried job fails again until its rollout is confirmed. */
 async function waitForAll(all: readonly Applied[], flags: ApplyFlags): Promise<void> {
   const failed = await Promise.all(
     all.map(async (subdirectory) => {
-      const { reporter, prefix, hasWork, own } = subdirectory;
+      const { reporter, prefix, own } = subdirectory;
       try {
-        if (!hasWork && (await isUnused(reporter, prefix).catch(ignoreDenial)))
-          reporter.warn('Not waiting: nothing changed, and no instance reports on it.');
-        else await waitForRollout(reporter, prefix, flags, own);
+        await waitForRollout(reporter, prefix, flags, own);
         return [];
       } catch (error) {
         showFailure(reporter, error);
@@ -124,12 +125,6 @@ async function waitForAll(all: readonly Applied[], flags: ApplyFlags): Promise<v
   if (failed.length > 0) throw new CommandError(`the rollout did not complete for ${formatNames(failed)}`);
 }
 
-async function isUnused(context: Context, prefix: ByteString): Promise<boolean> {
-  const reader = openReader(context);
-  const subscribers = await reader.readSubscribers(await reader.readState(prefix));
-  return subscribers.length + (await new ProgressReader(context.client, context.call).read(prefix)).length === 0;
-}
-
 /** Rethrows bugs and interruptions. */
 function showFailure(context: Context, error: unknown): void {
   if (context.io.signal.aborted || !(error instanceof CommandError || error instanceof RosterError)) throw error;
@@ -138,17 +133,23 @@ function showFailure(context: Context, error: unknown): void {
   else if (error.hint !== undefined) context.warn(`hint: ${error.hint}`);
 }
 
-/** Such keys are never pruned: their service may still run, or another repository may apply them. */
-async function warnRemoved(
+/** Returns the applied prefixes whose subdirectory is gone. One that --exclude names is applied by another command. */
+async function listRemoved(
   context: Context,
   root: ByteString,
   present: readonly Subdirectory[],
-  name: string,
-): Promise<void> {
+  { name, exclude = [] }: ApplyFlags,
+): Promise<ByteString[]> {
   const recorded = await listAppliedSubdirectories(openStore(context), name, root).catch(ignoreDenial);
+  const isExcluded = (prefix: ByteString): boolean =>
+    exclude.some((glob) => glob.match(byteStringToUtf8(prefix.slice(root.length, -1))));
+  return (recorded ?? []).filter((prefix) => !present.some((each) => each.prefix === prefix) && !isExcluded(prefix));
+}
+
+/** Such keys are never pruned: their service may still run, or another repository may apply them. */
+function warnRemoved(context: Context, removed: readonly ByteString[], name: string): void {
   const nameFlag = name === 'default' ? '' : ` --name ${quoteShellWord(name)}`;
-  for (const prefix of recorded ?? []) {
-    if (present.some((each) => each.prefix === prefix)) continue;
+  for (const prefix of removed) {
     context.warn(
       `Warning: ${formatDisplayKey(prefix)} has no subdirectory, so its keys are kept\n` +
         `  To delete them, apply an empty directory:\n` +

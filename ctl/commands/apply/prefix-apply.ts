@@ -17,6 +17,7 @@ import { assertNotFailed } from '../releases/failed-values.ts';
 import type { PublishOutcome } from '../releases/outcome.ts';
 import { getAuthor, publishDraft } from '../releases/publish.ts';
 import { loadConfiguration, openReader } from '../releases/releases.ts';
+import { assertCanWait } from '../releases/wait.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import type { ApplyConflict } from './apply-plan.ts';
 import type { ApplyFlags } from './flags.ts';
@@ -60,6 +61,8 @@ export async function prepareApply(context: Context, target: ApplyTarget, flags:
   if (released !== undefined)
     await assertNotFailed(context, released, applyChanges(released, planned), { force: flags.force, hint: FIX_HINT });
   if (conflicts.length > 0) throw createConflictError(conflicts);
+  output.warnRepeated();
+  if (flags.wait && !flags.plan) await assertCanWait(context, prefix);
   const publish = isPublishing ? await prepareRelease(context, configuration, planned, flags.name) : undefined;
   const validate = () => publish?.({ ...flags, plan: true }, 0n) ?? writer.validate(splitIntoSteps(changes));
   if (flags.plan === true) {
@@ -75,7 +78,7 @@ export async function prepareApply(context: Context, target: ApplyTarget, flags:
       await recordWriter.write(records);
       await recordWriter.finish();
       await pruned.add(plan.prunedKeys);
-      await sources.save(context);
+      await sources.save(context, new Set(changes.flatMap(({ key, after }) => (after ? key : []))));
     };
     if (publish === undefined) {
       if (changes.length > 0) await writeChanges(reporter, splitIntoSteps(changes), writer, changes.length);
@@ -111,10 +114,13 @@ function createConflictError(conflicts: readonly ApplyConflict[]): CommandError 
   const failure = new CommandError(`found ${pluralize(conflicts.length, 'conflict')}: nothing was changed`);
   const { rollback, source, edit } = Object.groupBy(conflicts, ({ kind }) => kind);
   const hints = [
-    rollback && FIX_HINT,
-    source && 'give each directory its own --name, or use --force to delete these keys',
+    rollback && `${FIX_HINT}\n  (--force-key does not override a rollback)`,
+    source?.some(({ change }) => change.after) &&
+      'check the directory and --prefix, or use --force to take over these keys',
+    source?.some(({ change }) => !change.after) &&
+      'give each directory its own --name, or use --force to delete these keys',
     edit && 'copy the conflicting changes into the directory, or overwrite a key with',
-  ].filter((hint) => hint !== undefined);
+  ].filter((hint) => typeof hint === 'string');
   failure.hint = hints.join('\nhint: ') + (edit ? `\n  --force-key ${shellQuoteKey(edit[0]!.change.key)}` : '');
   return failure;
 }

@@ -1,5 +1,5 @@
 /**
- * Tracks which keys were applied together, so that `--prune` can tell another directory's keys from removed files. A
+ * Tracks which keys were applied together, so that a directory neither overwrites nor prunes another one's keys. A
  * checkout has a new path in every CI job, so a directory is recognized by its keys. Its path only tells it from
  * another directory that exists next to it.
  */
@@ -58,6 +58,8 @@ export class SourceList {
   readonly #others: readonly AppliedSource[];
   /** Why each of the other directories' keys must not be pruned. */
   readonly foreignKeys = new Map<ByteString, string>();
+  /** Why each key of another directory that still exists must not be overwritten. */
+  readonly neighborKeys = new Map<ByteString, string>();
 
   private constructor(key: ByteString, prefix: ByteString, stored: ByteString | undefined, keys: SourceKeys) {
     const { location, desired, owned } = keys;
@@ -82,6 +84,7 @@ export class SourceList {
           ? `applied from another directory, ${formatDisplayKey(encodeUtf8(path))}`
           : UNRELATED;
       for (const each of applied) if (!ownKeys.has(each)) this.foreignKeys.set(each, why);
+      if (why !== UNRELATED) for (const each of applied) this.neighborKeys.set(each, why);
     }
   }
 
@@ -91,9 +94,13 @@ export class SourceList {
     return new SourceList(key, prefix, lookup?.entries[0]?.value, keys);
   }
 
-  /** Writes only if the list has changed. Pruned keys stay until the next run, because a canary may keep them. */
-  async save(context: Context): Promise<void> {
-    const sources = [this.#own, ...this.#others].filter(({ keys }) => keys.length > 0);
+  /**
+   * Takes the `written` keys from the other directories, and writes only if the list has changed. Pruned keys stay until
+   * the next run, because a canary may keep them.
+   */
+  async save(context: Context, written: ReadonlySet<ByteString>): Promise<void> {
+    const others = this.#others.map((source) => ({ ...source, keys: source.keys.filter((key) => !written.has(key)) }));
+    const sources = [this.#own, ...others].filter(({ keys }) => keys.length > 0);
     const value = formatSources(sources, this.#prefix);
     if (value === this.#stored) return;
     const store = openStore(context);

@@ -1,6 +1,7 @@
 /** Tests how `apply` treats rollbacks, failed releases and hotfixes. */
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { RELEASES_PREFIX } from '../../../../model/releases/prefixes.ts';
+import { formatSubscriberKey } from '../../../../model/releases/report.ts';
 import { createTempDirFactory } from '../../temp-dirs.ts';
 import { useStore } from './fixture.ts';
 
@@ -38,7 +39,9 @@ describe.each([
     ['a full revert', GOOD],
   ])('accepts %s, and the next merge', async (_, files) => {
     await rollBack();
-    expect(await merge(files)).toMatchObject({ code: 0, stderr: '' });
+    const stderr =
+      files === GOOD ? '' : expect.stringMatching(/^Warning: applying rolled-back changes again: .*ttl\n$/);
+    expect(await merge(files)).toMatchObject({ code: 0, stderr });
     expect(await readValues(PREFIX)).toEqual(files);
     expect(await merge({ ...files, other: '2' })).toMatchObject({ code: 0, stderr: '' });
   });
@@ -75,6 +78,88 @@ it('treats the changes that successive rollbacks undid like those of one', async
   await config('rollback', '--to', '1');
   expect((await merge({ pool: '3' })).stdout).toContain('rolled back from release 3');
   expect((await merge({ pool: '4' })).code).toBe(0);
+});
+
+it('rejects the earliest of several undone releases until that release is fixed', async () => {
+  for (const [pool, name] of ['10 a', '99 a', '98 a', '98 b'].map((text) => text.split(' ')))
+    await merge({ pool: pool!, name: name! });
+  await config('rollback', '--to', '1');
+  for (const files of [
+    { pool: '98', name: 'c' },
+    { pool: '98', name: 'a' },
+    { pool: '99', name: 'a' },
+  ]) {
+    expect(await merge(files)).toMatchObject({ code: 1, stdout: expect.stringContaining('rolled back from release') });
+  }
+  expect(await merge({ pool: '10', name: 'b' })).toMatchObject({
+    code: 0,
+    stderr: 'Warning: applying rolled-back changes again: name\n',
+  });
+});
+
+it('accepts the fix of a failed release, although the rollback also undid an earlier one', async () => {
+  await merge({ pool: '10', x: '0' });
+  await merge({ pool: '10', x: '1' });
+  await merge({ pool: '50', x: '1' });
+  await config('rollback', '--to', '1');
+  await run('put', `${RELEASES_PREFIX}${PREFIX}failed`, '{"3":"failed"}');
+  expect((await merge({ pool: '50', x: '2' })).code).toBe(1);
+  expect((await merge({ pool: '10', x: '1' })).code).toBe(0);
+});
+
+it('accepts a revert after a second rollback has reached the bad release', async () => {
+  for (const files of [{ pool: '10' }, { pool: '50' }, { pool: '50', x: '1' }]) await merge(files);
+  await config('rollback');
+  await config('rollback', '--to', '1');
+  expect((await merge({ pool: '10', x: '1' })).code).toBe(0);
+});
+
+describe('a rejected release', () => {
+  const report = (runs: number, release?: number, why = 'too large') => {
+    const rejection = release === undefined ? undefined : { release, why };
+    const record = { labels: {}, process: 'p', node: 'x1', runs, rejection };
+    return run('put', formatSubscriberKey(PREFIX, 'x1'), JSON.stringify(record));
+  };
+  const failure = { code: 1, stderr: expect.stringContaining('release 2 of /config/web/ failed') };
+  beforeEach(async () => {
+    await merge({ pool: '10' });
+    await report(1);
+  });
+
+  it.each([1, 0])('fails if the instance runs release %i, and no rollback returns to it', async (runs) => {
+    await merge({ pool: '50' });
+    await report(runs, 2);
+    expect(await merge({ pool: '50', x: '1' })).toMatchObject(failure);
+    await merge({ pool: '60' });
+    await report(runs, 3);
+    expect((await merge({ pool: '15' })).code).toBe(0);
+    await report(4);
+    expect((await config('rollback')).stderr).toMatch(/Skipping release 3, which failed.\nSkipping release 2/);
+    expect(await readValues(PREFIX)).toEqual({ pool: '10' });
+  });
+
+  it.each<[string, number | undefined, number, string]>([
+    ['the service is down', undefined, 1, 'reload failed; the previous files do not work either'],
+    ['the instance was already failing', 1, 1, 'bad template'],
+    ['the instance has run it', undefined, 2, 'bad template'],
+  ])('does not fail if %s', async (_, earlier, runs, why) => {
+    await report(1, earlier, why);
+    await merge({ pool: '50' });
+    await report(runs, 2, why);
+    expect((await merge({ pool: '50', x: '1' })).code).toBe(0);
+  });
+
+  it.each([true, false])('fails as an aborted canary only if it was rejected (%s)', async (isRejected) => {
+    await merge({ pool: '50' }, '--canary', '1');
+    if (isRejected) await report(1, 2);
+    await config('abort');
+    await report(1);
+    if (isRejected) {
+      expect(await merge({ pool: '50' }, '--plan')).toMatchObject(failure);
+      await merge({ pool: '11' });
+    }
+    expect(await merge({ pool: '50' })).toMatchObject(isRejected ? failure : { code: 0 });
+  });
 });
 
 it('does not take the rollback of a hotfix for a fix in Git', async () => {

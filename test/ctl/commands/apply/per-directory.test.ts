@@ -76,6 +76,8 @@ it('keeps the keys of a removed subdirectory until the printed command deletes t
   const files = { 'shop/pool': '10' };
   const { code, stderr } = await apply(files, '--force');
   expect([code, await readValues(ROOT)]).toEqual([0, FIRST]);
+  expect((await apply(files, '--plan')).code).toBe(2);
+  expect(await apply(FIRST, '--plan', '--exclude', 'blog')).toMatchObject({ code: 0, stderr: '' });
   const [, flags] = /rosterctl apply "\$\(mktemp -d\)" (.*)/.exec(stderr)!;
   expect((await run('apply', await makeTempDir({}), ...flags!.split(' '))).code).toBe(0);
   expect(await readValues(ROOT)).toEqual(files);
@@ -83,17 +85,15 @@ it('keeps the keys of a removed subdirectory until the printed command deletes t
 });
 
 it('waits for all rollouts at once, and again when the job is retried', async () => {
-  const idle = { 'idle/a': '1' };
-  await apply({ ...FIRST, ...idle });
+  await apply(FIRST);
   for (const name of ['blog', 'shop']) await report(name, 1);
-  const args = ['apply', await makeTempDir({ ...SECOND, ...idle }), ...FLAGS, '--wait'];
+  const args = ['apply', await makeTempDir(SECOND), ...FLAGS, '--wait'];
   let stderr = '';
   const done = runWith({ onStderr: (text) => (stderr = text) }, ...args);
   await expect.poll(() => stderr).toContain('shop: Waiting: 0 of 1');
   await report('shop', 2);
   await run('put', `${ROOT}blog/theme`, 'hotfix');
   expect(await done).toMatchObject({ code: 1, stdout: expect.stringContaining('shop: Rolled out: 1 of 1') });
-  expect(stderr).toContain('idle: Not waiting');
   expect(stderr).toContain('Error: the rollout did not complete for blog\n');
   await run('put', `${ROOT}blog/theme`, 'light');
   expect(await run(...args, '--timeout', '1s')).toMatchObject({
@@ -102,4 +102,21 @@ it('waits for all rollouts at once, and again when the job is retried', async ()
   });
   await report('blog', 2);
   expect((await run(...args)).code).toBe(0);
+});
+
+it('fails a retried job if no instance reports on a subdirectory', async () => {
+  await apply(FIRST);
+  await report('blog', 1);
+  expect(await apply(FIRST, '--wait', '--timeout', '1s')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('the rollout did not complete for'),
+  });
+});
+
+it('adopts the keys that were applied as one directory', async () => {
+  await run('apply', await makeTempDir({ ...FIRST, 'shop/old': '1' }), '--prefix', ROOT);
+  const files = { ...FIRST, 'shop/pool': '20' };
+  expect(await apply(files)).toMatchObject({ code: 0, stderr: '' });
+  expect(await readValues(ROOT)).toEqual(files);
+  expect((await apply({ ...SECOND, 'shop/old': '2' })).code).toBe(0);
 });

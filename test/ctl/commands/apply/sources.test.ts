@@ -65,3 +65,18 @@ it('limits the size of the list, and skips invalid entries', () => {
   expect(formatSources([large], '/p/')).toBeUndefined();
   expect(parseSources('[1,{"keys":1},{"path":1,"keys":[]},{"keys":[1,"a"]}]', '/p/')).toEqual([{ keys: ['/p/a'] }]);
 });
+
+it('overwrites the keys of another directory of the repository only with --force', async () => {
+  const applyPool = async (directory: string, staging: string, ...flags: string[]) => {
+    const checkout = await makeTempDir({ '.git/HEAD': '', 'c/prod/pool': '50', 'c/staging/pool': staging });
+    return run('apply', `${checkout}/c/${directory}`, '--prefix', PREFIX, ...flags);
+  };
+  await applyPool('prod', '5');
+  expect(await applyPool('staging', '5')).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('applied from another directory, c/prod'),
+  });
+  expect(await readValues(PREFIX)).toEqual({ pool: '50' });
+  expect((await applyPool('staging', '5', '--force')).code).toBe(0);
+  expect((await applyPool('staging', '6')).code).toBe(0);
+});
