@@ -15,7 +15,7 @@ it('the releases page shows the actual output of its commands', async () => {
         },
         'rosterctl config rollback': {
           expectedOutput:
-            /^~ .*\n {4}"20" -> "10"\nPublished release 4 .*\(rollback to release 1\)\.\nRELEASE .*\n {4}\* 4 .* all {12}Too\s+many\s+connections\s+\(rollback\s+to\s+release\s+1\)\n {6}3 .*\n {6}2 .* 1 of 2, ended {2}For the sale\n {6}1 .*\n\n\* Stable release/,
+            /^~ .*\n {4}"20" -> "10"\nPublished release 4 .*\(rollback to release 1\)\.\nRELEASE .*\n {4}\* 4 .* all {13}Too\s+many\s+connections\s+\(rollback\s+to\s+release\s+1\)\n {6}3 .*\n {6}2 .* 1 of 2, failed {2}For the sale\n {6}1 .*\n\n\* Stable release/,
         },
       },
     });

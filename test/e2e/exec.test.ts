@@ -85,7 +85,7 @@ it('runs Python and shell commands through a crashing canary, a healthy canary, 
 
   for (const { name, wrapper } of programs) {
     await wrapper.expectOutput(...startupLines(10));
-    expect(await publish('pool=50', '--canary', `instance=${name}`, '--promote-after', '1m')).toMatchObject({
+    expect(await publish('pool=50', '--force', '--canary', `instance=${name}`, '--promote-after', '1m')).toMatchObject({
       code: 1,
       stderr: expect.stringMatching(`${name} rejected release .: the command exited with status 3`),
     });

@@ -121,7 +121,9 @@ function printTable(
     `${current ? '* ' : ''}${release}`,
     formatShortTime(author.time!, now),
     formatAuthor(author),
-    `${sanitizeForTerminal(only) || 'all'}${outcome ? `, ${outcome}` : ''}`,
+    outcome
+      ? `${sanitizeForTerminal(only).replace(/, ended$/, '') || 'all'}, ${outcome}`
+      : sanitizeForTerminal(only) || 'all',
   ]);
   const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
   const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
