@@ -189,7 +189,7 @@ export class ReleaseReader {
 
   async #listReports(prefix: ByteText, revision: number | undefined): Promise<InstanceReport[]> {
     const reports: InstanceReport[] = [];
-    for await (const page of this.#store.list(prefix, revision === undefined ? {} : { revision })) {
+    for await (const page of this.#store.list(prefix, revision === undefined ? undefined : { revision })) {
       for (const entry of page) {
         const report = parseReport(entry);
         if (report === undefined) this.#onInvalidRecord(entry.key);

@@ -100,7 +100,7 @@ describe.for(SETUPS)('%s', { ...CONCURRENT_TEST_OPTIONS, concurrent: TIER === 'c
       await fleet.waitUntilServing('good');
       const outcomes = await stopTraffic();
       expect(fleet.listInstancesByEvent('bad')).toHaveLength(1);
-      if (isCanary) expect(await fleet.ctlOk(`history ${PREFIX}`)).toContain('1 of 10, ended');
+      if (isCanary) expect(await fleet.ctlOk(`history ${PREFIX}`)).toContain('1 of 10, failed');
 
       const elapsedMs = haltedMs - Number(fleet.read('first-request'));
       const failed = outcomes.filter(({ ok }) => !ok).length;

@@ -291,3 +291,24 @@ it('--promote-after survives a member restart', async () => {
   await store.start();
   expect(await outcome).toMatchObject({ code: 0, stdout: expect.stringContaining('Published release 2') });
 });
+
+it.each([
+  ['check', 'check_cmd = "grep -q 10 {{src}}"'],
+  ['reload', 'reload_cmd = "grep -q 10 DEST"'],
+  ['crash', 'exec_cmd = "grep -q 10 DEST && exec sleep 600"'],
+])('rejects the values of a release that a renderer has rejected (%s)', async (name, setting) => {
+  const [prefix, dest] = [`/config/${name}/`, `${fixture.directory}/${name}`];
+  await config('publish', name, 'pool=10', '-m', 'x');
+  fixture.write(`${name}-host/templates/pool`, `{{getv "${prefix}pool"}}`);
+  fixture.write(
+    `${name}-host/conf.d/pool.toml`,
+    `[template]\nsrc = "pool"\ndest = "${dest}"\nkeys = ["${prefix}"]\n${setting.replace('DEST', dest)}`,
+  );
+  await fixture.startRenderer(`${name}-host`);
+  await fixture.waitForOutput(`config status ${prefix}`, /running on 1 of 1/);
+  await config('publish', name, 'pool=50', '-m', 'x');
+  await fixture.waitForOutput(`history ${prefix}`, /all, failed/);
+  expect((await config('publish', name, 'other=1', '-m', 'x')).stderr).toContain(
+    'failed with the same changes to pool',
+  );
+});
