@@ -12,8 +12,6 @@ export const PUBLISHED_PREFIX = '/_roster/renderers/';
 
 /** Limit on the published output of one template, in bytes. */
 export const OUTPUT_BYTES_MAX = 64 * 1024;
-/** The end of a reload's error if the service also fails with its previous files, and so has not rejected the change. */
-export const SERVICE_DOWN_OUTCOME = '; the previous files do not work either';
 
 /** Limit on the entries of `reads`. */
 export const PUBLISHED_READS_MAX = 100;

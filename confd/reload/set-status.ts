@@ -1,4 +1,5 @@
 /** Derives what to report about each set of files from the state of machine.ts. */
+import { OUTAGE_REASON } from '../../model/release-report.ts';
 import type { Failure } from '../events.ts';
 import type { Candidate } from './candidate.ts';
 import { findCheckRetryMs, findFailedCheck } from './failed-checks.ts';
@@ -66,6 +67,6 @@ function findStatus(
   }
   const hasFailed = usable === undefined ? disk !== 'loaded' : hasTried(outage, [usable]);
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };
-  const outcome = options.rollback && usable !== undefined ? '; the previous files do not work either' : '';
+  const outcome = options.rollback && usable !== undefined ? `; ${OUTAGE_REASON}` : '';
   return { kind: 'failed', failure: outage.failure, outcome, retryMs: outage.retryMs, isRetrying };
 }

@@ -2,7 +2,7 @@
  * The report of a renderer that was not asked to publish. Others can read it, so it quotes no command, no output and no
  * value. Text is therefore selected for it, and never merely filtered.
  */
-import { SERVICE_DOWN_OUTCOME } from '../../model/renderer-report.ts';
+import { OUTAGE_REASON } from '../../model/release-report.ts';
 import type { RoutingReport } from '../../model/routing-report.ts';
 import type { Failure } from '../events.ts';
 import { type ReloadAction, describeAction } from '../reload/reload-action.ts';
@@ -13,7 +13,7 @@ export const SEE_LOG = "see the renderer's log";
 const OUTCOME = /: ((?:exit )?status \d{1,3}|killed by SIG[A-Z\d]{1,8}|timed out after [\d.]{1,20} s)(?:[:;]|$)/;
 
 /** What became of the files after a failed reload; see set-status.ts. `rosterctl` tells a rejection from it. */
-const FILE_OUTCOMES = [SERVICE_DOWN_OUTCOME, '; rolled back to the previous files'];
+const FILE_OUTCOMES = [`; ${OUTAGE_REASON}`, '; rolled back to the previous files'];
 const PROBE_FAILURE = 'the post-reload probe failed';
 
 export function summarizeFailure({ stage, message, summary }: Failure): Failure {

@@ -64,9 +64,10 @@ export class ReleaseReports {
       const release = progress === 'done' ? active : previous.runs[prefix];
       if (release !== undefined) runs[prefix] = release;
       if (rejection === undefined) continue;
-      // The error text can differ between attempts.
-      const earlier = previous.refuses[prefix];
-      refuses[prefix] = earlier?.release === rejection.release ? earlier : keepOutageReason(rejection, template);
+      // The error text can differ between attempts, but only the end of a rollback shows whether the service is down.
+      const [earlier, latest] = [previous.refuses[prefix], keepOutageReason(rejection, template)];
+      const isSame = earlier?.release === latest.release && isOutage(earlier) === isOutage(latest);
+      refuses[prefix] = isSame ? earlier : latest;
     }
     return { runs, refuses };
   }
@@ -80,9 +81,11 @@ export class ReleaseReports {
   }
 }
 
+const isOutage = ({ why }: Rejection): boolean => why.includes(OUTAGE_REASON);
+
 /** A shortened or redacted reason must still show that the release is not to blame. */
 function keepOutageReason(rejection: Rejection, { error }: PublishedTemplate): Rejection {
-  if (!error?.includes(OUTAGE_REASON) || rejection.why.includes(OUTAGE_REASON)) return rejection;
+  if (!error?.includes(OUTAGE_REASON) || isOutage(rejection)) return rejection;
   return { ...rejection, why: `${rejection.why}; ${OUTAGE_REASON}` };
 }
 

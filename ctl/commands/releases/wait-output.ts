@@ -1,7 +1,7 @@
 /** The messages and the JSON output of `--wait`. */
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ReleaseState } from '../../../model/releases/state.ts';
-import { SERVICE_DOWN_OUTCOME } from '../../../model/renderer-report.ts';
+import { OUTAGE_REASON } from '../../../model/release-report.ts';
 import { isFinished, type Row } from '../../../model/rollout-status/rows.ts';
 import type { RolloutVerdict, WaitProgress } from '../../../model/rollout-status/wait.ts';
 import type { GroupProgress } from '../../../model/rollouts/progress.ts';
@@ -84,7 +84,7 @@ export function explainFailure({ verdict, state, awaited, denied }: WaitResult):
       return `the rollout halted after ${formatCount(awaited)}: ${summary}.${indent(details)}`;
     }
     case 'rejected':
-      if (verdict.why.endsWith(SERVICE_DOWN_OUTCOME))
+      if (verdict.why.endsWith(OUTAGE_REASON))
         return `${sanitizeForTerminal(verdict.instance)} cannot reload its service:${indent([sanitizeForTerminal(verdict.why), ...SERVICE_DOWN_ADVICE])}`;
       return `${sanitizeForTerminal(verdict.instance)} rejected the change:\n  ${sanitizeForTerminal(verdict.why)}${undo}`;
     case 'unhealthy':
