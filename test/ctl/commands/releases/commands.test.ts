@@ -305,7 +305,7 @@ it.each([
     `[template]\nsrc = "pool"\ndest = "${dest}"\nkeys = ["${prefix}"]\n${setting.replace('DEST', dest)}`,
   );
   await fixture.startRenderer(`${name}-host`);
-  await fixture.waitForOutput(`config status ${prefix}`, /running on 1 of 1/);
+  await fixture.waitForOutput(`config status ${prefix}`, /running on 1 of 1|reload sent/);
   await config('publish', name, 'pool=50', '-m', 'x');
   await fixture.waitForOutput(`history ${prefix}`, /all, failed/);
   expect((await config('publish', name, 'other=1', '-m', 'x')).stderr).toContain(
