@@ -1,5 +1,6 @@
 /** Decides whether a release has failed, and records that when the release is replaced or its canary is aborted. */
 import { decodeUtf8 } from '../byte-text.ts';
+import { groupBy } from '../grouping.ts';
 import { type FailedValues, findFailedValues } from '../releases/failed-values.ts';
 import { formatReleaseKey } from '../releases/key-layout.ts';
 import { type BadOutcome, buildOutcomeWrite, type Outcomes, readOutcomes } from '../releases/outcomes.ts';
@@ -12,7 +13,7 @@ import { hasCauseOutside, isCanaryTrack } from '../rollouts/change.ts';
 import { type HaltSource, readRollouts } from '../rollouts/ended-halts.ts';
 import { findBlockedMember, type GroupProgress, type ReportedHalt } from '../rollouts/progress.ts';
 import { readIfPermitted, type Store } from '../store.ts';
-import { hasNewRejecter, listCanaryRejecters, listStableRejecters } from './rejections.ts';
+import { listCanaryRejecters, listSkippedReleases, listStableRejecters, wasFailing } from './rejections.ts';
 import { hasUnreleasedValues } from './rows.ts';
 
 /** Returns undefined unless a rollout of the stable release has stopped, and no group has completed it. */
@@ -46,41 +47,66 @@ interface Evidence {
   readonly subscribers: readonly Subscriber[];
   /** Includes the stable release. */
   readonly outcomes: Outcomes;
+  /** Whether `outcomes` differs from what is stored. */
+  readonly isChanged: boolean;
 }
 
 async function readEvidence(store: Store, source: HaltSource, configuration: Configuration): Promise<Evidence> {
-  if (configuration.kind === 'unreleased') return { groups: [], subscribers: [], outcomes: new Map() };
+  if (configuration.kind === 'unreleased')
+    return { groups: [], subscribers: [], outcomes: new Map(), isChanged: false };
   const { prefix, record } = configuration;
   const { release } = record;
   const groups = (await readIfPermitted(store, readRollouts(store, source, prefix))) ?? [];
   const subscribers = (await readIfPermitted(store, new ReleaseReader(store).readSubscribers(configuration))) ?? [];
-  const outcomes = new Map([...(await readOutcomes(store, prefix))].filter(([each]) => each <= record.last));
+  const stored = new Map([...(await readOutcomes(store, prefix))].filter(([each]) => each <= record.last));
+  const [outcomes, hasDrift] = [new Map(stored), hasUnreleasedValues(configuration)];
   // Instances begin to report with the first release, so their failures may be older than it.
-  const names =
-    record.previous === 0 ? [] : listStableRejecters(release, subscribers, hasUnreleasedValues(configuration));
-  const outcome =
-    judgeStableRelease(configuration, groups) ??
-    ((await isToBlame(store, configuration, release, names, outcomes)) ? 'failed' : undefined);
-  if (outcome !== undefined) outcomes.set(release, outcome);
-  return { groups, subscribers, outcomes };
+  const names = record.previous === 0 ? [] : listStableRejecters(release, subscribers, hasDrift);
+  const halted = judgeStableRelease(configuration, groups);
+  const skipped = halted ? undefined : await findBlame(store, configuration, release, names, { subscribers, outcomes });
+  const hasRecovered =
+    !hasDrift && subscribers.length > 0 && subscribers.every(({ runs, rejection }) => runs >= release && !rejection);
+  if (hasRecovered) outcomes.delete(release);
+  if (halted ?? skipped) outcomes.set(release, halted ?? 'failed');
+  for (const each of skipped ?? []) outcomes.getOrInsert(each, 'incomplete');
+  const isChanged = outcomes.size !== stored.size || outcomes.get(release) !== stored.get(release);
+  return { groups, subscribers, outcomes, isChanged };
 }
 
 /**
- * Whether any of the instances that reject the release was working before it. Assumes so if the earlier reports are
- * unavailable, as after a compaction.
+ * Returns undefined unless one of the instances that reject the release was working until then, which is assumed if the
+ * earlier reports are unavailable, as after a compaction. Otherwise, returns the releases that it has skipped.
  */
-async function isToBlame(
+async function findBlame(
   store: Store,
   configuration: Configuration,
   release: number,
   names: readonly string[],
-  outcomes: Outcomes,
-): Promise<boolean> {
-  if (names.length === 0) return false;
-  const [entry] = (await store.get([formatReleaseKey(configuration.prefix, release)])).entries;
-  if (entry === undefined) return false;
-  const earlier = await new ReleaseReader(store).readSubscribers(configuration, entry.createRevision).catch(() => []);
-  return hasNewRejecter(names, earlier, outcomes);
+  { subscribers, outcomes }: Pick<Evidence, 'subscribers' | 'outcomes'>,
+): Promise<number[] | undefined> {
+  if (names.length === 0) return undefined;
+  const reader = new ReleaseReader(store);
+  const history = await reader.readHistory(configuration.prefix);
+  const running = new Map(subscribers.map(({ name, runs }) => [name, runs]));
+  for (const [runs, group] of groupBy(names, (name) => running.get(name) ?? 0)) {
+    const skipped = listSkippedReleases(runs, release, history);
+    const [entry] = (await store.get([formatReleaseKey(configuration.prefix, skipped[0] ?? release)])).entries;
+    if (entry === undefined) continue;
+    const earlier = await reader.readSubscribers(configuration, entry.createRevision).catch(() => []);
+    const reports = new Map(earlier.map((each) => [each.name, each]));
+    if (group.some((name) => !wasFailing(reports.get(name), outcomes))) return skipped;
+  }
+  return undefined;
+}
+
+/** Stores the stable release's failure now, because a hotfix or a stopped instance would remove the evidence. */
+export async function recordFailedRelease(
+  store: Store,
+  source: HaltSource,
+  configuration: Configuration,
+): Promise<void> {
+  const { outcomes, isChanged } = await readEvidence(store, source, configuration);
+  if (isChanged) await store.commit({ conditions: [], writes: [buildOutcomeWrite(configuration.prefix, outcomes)] });
 }
 
 /** Returns the recorded outcomes, and that of the stable release. */
@@ -112,8 +138,8 @@ export async function withFailedRelease(
   configuration: Configuration,
   publication: Publication,
 ): Promise<Publication> {
-  const outcomes = await readCurrentOutcomes(store, source, configuration);
-  return outcomes.has(getStableRelease(configuration)) ? withOutcomes(publication, outcomes) : publication;
+  const { outcomes, isChanged } = await readEvidence(store, source, configuration);
+  return isChanged ? withOutcomes(publication, outcomes) : publication;
 }
 
 /** Adds the canary's failure to its abort. `hasCrashed` is the caller's own observation, which no report shows. */
@@ -132,7 +158,8 @@ export async function withFailedCanary(
     ...listCanaryRejecters(canary.release, subscribers),
     ...groups.flatMap(({ halts }) => halts.filter(isOwn).map(({ instance }) => instance)),
   ];
-  if (!hasCrashed && !(await isToBlame(store, configuration, canary.release, names, outcomes))) return abort;
+  if (!hasCrashed && !(await findBlame(store, configuration, canary.release, names, { subscribers, outcomes })))
+    return abort;
   // The stable release can still recover.
   const ended = [...outcomes].filter(([release]) => release !== record.release);
   return withOutcomes(abort, new Map([...ended, [canary.release, 'failed']]));

@@ -1,6 +1,7 @@
 /** Decides whether a release is to blame for the rejections that its instances report. */
 import { OUTAGE_REASON } from '../release-report.ts';
 import type { Outcomes } from '../releases/outcomes.ts';
+import { type Release, wasEverStable } from '../releases/release.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 
 type Report = Pick<Subscriber, 'name' | 'runs' | 'rejection'>;
@@ -23,8 +24,14 @@ export function listStableRejecters(release: number, reports: readonly Report[],
     .map(({ name }) => name);
 }
 
-/** `earlier` are the reports from before the release. Rejecting a failed release does not excuse the next one. */
-export function hasNewRejecter(names: readonly string[], earlier: readonly Report[], outcomes: Outcomes): boolean {
-  const broken = earlier.filter(({ rejection }) => rejection && outcomes.get(rejection.release) !== 'failed');
-  return new Set(names).difference(new Set(broken.map(({ name }) => name))).size > 0;
+/** The stable releases before `release` that an instance has not got to, oldest first. Any of them may be the bad one. */
+export function listSkippedReleases(runs: number, release: number, history: readonly Release[]): number[] {
+  const skipped = history.filter(
+    ({ number, record }) => runs > 0 && number > runs && number < release && wasEverStable(record),
+  );
+  return skipped.map(({ number }) => number).reverse();
 }
+
+/** `earlier` is the report from before the first release that the instance lacks. A failed release is no excuse. */
+export const wasFailing = (earlier: Report | undefined, outcomes: Outcomes): boolean =>
+  earlier?.rejection !== undefined && outcomes.get(earlier.rejection.release) !== 'failed';

@@ -1,12 +1,16 @@
 /** Keeps commands from publishing values that have already failed. */
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
+import type { CanaryState } from '../../../model/releases/state.ts';
+import { findCanaryFailure } from '../../../model/releases/subscribers.ts';
 import type { Values } from '../../../model/releases/values.ts';
 import { readFailedValues } from '../../../model/rollout-status/failed-release.ts';
-import { formatDisplayKey } from '../../changes/change-format.ts';
+import { readIfPermitted } from '../../../model/store.ts';
+import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { CommandError, type Context } from '../../context/context.ts';
+import { sanitizeForTerminal } from '../../output/columns.ts';
 import { formatNameList } from '../services/format.ts';
-import { openStore } from './releases.ts';
+import { openReader, openStore } from './releases.ts';
 
 /** Throws a CommandError with `hint`, or only warns if `force` is set. */
 export async function assertNotFailed(
@@ -25,4 +29,14 @@ export async function assertNotFailed(
   const failure = new CommandError(`${message}: nothing was changed`);
   failure.hint = hint;
   throw failure;
+}
+
+/** Rejects the promotion of a canary that an instance is rejecting. */
+export async function assertNotRejected(context: Context, state: CanaryState): Promise<void> {
+  const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
+  const failure = findCanaryFailure(state, subscribers ?? []);
+  if (failure?.kind !== 'rejected') return;
+  const error = new CommandError(sanitizeForTerminal(`${failure.name} rejected this release: ${failure.why}`));
+  error.hint = `run rosterctl config abort ${shellQuoteKey(state.prefix)}, or use --force to promote it`;
+  throw error;
 }

@@ -52,7 +52,7 @@ import { formatConfigCommand } from '../rollouts/undo.ts';
 import { assertMatchesSchemas, checkRelease } from '../schema/schema-check.ts';
 import { formatNameList } from '../services/format.ts';
 import { rethrowForUser } from './errors.ts';
-import { assertNotFailed } from './failed-values.ts';
+import { assertNotFailed, assertNotRejected } from './failed-values.ts';
 import {
   type PrintFlags,
   type PublishOutcome,
@@ -137,6 +137,9 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     await assertMatchesSchemas(context, prefix, plan.changes.map(toPairChange), isRollback);
     if (!isAbort && plan.conflicts.length === 0 && (current.kind === 'canary' || needsRelease(current, plan)))
       await checkRelease(context, prefix, applyChanges(current, plan.changes), isRollback);
+    const isPromotion =
+      current.kind === 'canary' && place.release === current.canary.release && flags.canary === undefined;
+    if (isPromotion && !flags.force) await assertNotRejected(context, current);
     // A canary's values were checked when it started.
     if (current.kind === 'stable' && needsRelease(current, plan)) {
       const values = applyChanges(current, [...plan.changes, ...plan.conflicts]);

@@ -3,13 +3,14 @@
  * regardless of the current state.
  */
 import type { Command } from 'commander';
+import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isRollbackTarget } from '../../../model/releases/failed-values.ts';
-import { readOutcomes } from '../../../model/releases/outcomes.ts';
 import { assertNoCanary } from '../../../model/releases/publication.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { wasEverStable } from '../../../model/releases/release.ts';
 import type { CanaryState, ReleasedState } from '../../../model/releases/state.ts';
 import { type CanaryFailure, findCanaryFailure } from '../../../model/releases/subscribers.ts';
+import { readCurrentOutcomes } from '../../../model/rollout-status/failed-release.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { pluralize } from '../../changes/plan.ts';
@@ -121,7 +122,9 @@ async function promote(
   const state = requireCanary(configuration);
   const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
   const failure = findCanaryFailure(state, subscribers ?? []);
-  if (failure !== undefined) context.warn(`Warning: ${describeFailure(failure)}`);
+  // Without --force, a rejection is an error.
+  if (failure !== undefined && (flags.force || failure.kind !== 'rejected'))
+    context.warn(`Warning: ${describeFailure(failure)}`);
   return endCanary(context, state, state.canary.release, flags);
 }
 
@@ -133,7 +136,7 @@ function describeFailure(failure: CanaryFailure): string {
 
 async function rollBack(
   context: Context,
-  state: ReleasedState,
+  state: Configuration & ReleasedState,
   flags: RollbackFlags,
 ): Promise<PublishOutcome | undefined> {
   assertNoCanary(state);
@@ -154,8 +157,10 @@ async function rollBack(
   return publish(context, { place: ref, edits: new Map(), flags, lease: 0n, expectedCanary: null });
 }
 
-async function findRollbackTarget(context: Context, { prefix, record }: ReleasedState): Promise<number> {
-  const outcomes = await readOutcomes(openStore(context), prefix);
+async function findRollbackTarget(context: Context, state: Configuration & ReleasedState): Promise<number> {
+  const { prefix, record } = state;
+  const { haltSource } = new ProgressReader(context.client, context.call);
+  const outcomes = await readCurrentOutcomes(openStore(context), haltSource, state);
   if (outcomes.size === 0) return record.previous;
   const history = await openReader(context).readHistory(prefix);
   for (const release of history) {

@@ -6,13 +6,14 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
 import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
+import { recordFailedRelease } from '../../../model/rollout-status/failed-release.ts';
 import { hasUnreleasedValues, isFinished, listRows } from '../../../model/rollout-status/rows.ts';
 import { RolloutWait } from '../../../model/rollout-status/wait.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { createTimeoutOption } from '../services/wait-until.ts';
 import { ChangeGuard } from './change-guard.ts';
-import { openReader } from './releases.ts';
+import { openReader, openStore } from './releases.ts';
 import { readUnreported, warnHeld, warnLost } from './unreachable.ts';
 import {
   describeShortages,
@@ -79,6 +80,8 @@ export async function waitForRollout(
   const result = await poll(context, prefix, flags, own, bar).finally(() => bar.end());
   const elapsedMs = performance.now() - startMs;
   const failure = explainFailure(result);
+  // The wait's own error matters more than this one, and the next release records the failure too.
+  if (result.verdict.kind === 'rejected') await recordFailure(context, prefix).catch(() => {});
   warnLost(context, result.lost);
   const watchers = failure === undefined ? await readWatchers(context, result.awaited) : [];
   for (const each of watchers) context.warn(describeWatchers(each));
@@ -86,6 +89,11 @@ export async function waitForRollout(
     context.print(JSON.stringify({ ...toJson(result, elapsedMs), ...(watchers.length > 0 && { watchers }) }));
   else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
   if (failure !== undefined) throw new CommandError(failure);
+}
+
+async function recordFailure(context: Context, prefix: ByteString): Promise<void> {
+  const { haltSource } = new ProgressReader(context.client, context.call);
+  await recordFailedRelease(openStore(context), haltSource, await openReader(context).readConfiguration(prefix));
 }
 
 async function poll(

@@ -149,6 +149,43 @@ describe('a rejected release', () => {
     expect((await merge({ pool: '50', x: '1' })).code).toBe(0);
   });
 
+  it('is compared with the release that the instance runs', async () => {
+    await merge({ pool: '50' });
+    await merge({ pool: '50', x: '2' });
+    await report(1, 3);
+    expect((await config('rollback', '--plan')).stderr).toMatch(/Skipping release 2/);
+    expect((await merge({ pool: '20', x: '2' })).code).toBe(0);
+  });
+
+  it('stays failed after a hotfix once --wait has seen it, but not if the instance accepts it after all', async () => {
+    await merge({ pool: '50' });
+    await report(1, 2);
+    expect((await merge({ pool: '50' }, '--wait')).code).toBe(1);
+    await report(2);
+    expect((await merge({ pool: '50', x: '1' }, '--plan')).code).toBe(2);
+    await run('put', `${PREFIX}pool`, '20');
+    await merge({ pool: '20' });
+    await config('rollback');
+    expect(await readValues(PREFIX)).toEqual({ pool: '10' });
+  });
+
+  it('keeps excusing an instance that was failing before a failed release', async () => {
+    await report(1, 1, 'bad template');
+    await merge({ pool: '50' });
+    await report(1, 2, 'bad template');
+    await run('put', `${RELEASES_PREFIX}${PREFIX}failed`, '{"2":"failed"}');
+    await merge({ pool: '12' });
+    await report(1, 3, 'bad template');
+    expect((await merge({ pool: '12', x: '1' })).code).toBe(0);
+  });
+
+  it('is not promoted without --force', async () => {
+    await merge({ pool: '50' }, '--canary', '1');
+    await report(1, 2);
+    expect(await config('promote')).toMatchObject({ code: 1, stderr: expect.stringContaining('x1 rejected') });
+    expect((await config('promote', '--force')).code).toBe(0);
+  });
+
   it.each([true, false])('fails as an aborted canary only if it was rejected (%s)', async (isRejected) => {
     await merge({ pool: '50' }, '--canary', '1');
     if (isRejected) await report(1, 2);
