@@ -8,8 +8,10 @@ export interface Candidate {
   readonly edit: string | undefined;
   /** Equal for candidates that the same keys have changed, which tend to be all valid or all bad. */
   readonly trigger?: string | undefined;
-  /** Whether a key that had changed in the set's rejected content has changed again. */
+  /** Whether every key that had changed in the set's rejected content has changed again. */
   readonly isCorrection?: boolean;
+  /** Whether it still has all the values that the service has died of. */
+  readonly isFatal?: boolean;
 }
 
 /** Whether two candidates of a set would fail alike. An edit stays the same when the keys change its output. */

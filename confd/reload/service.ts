@@ -26,6 +26,8 @@ export interface ReloadRequest {
   /** The steps of all resources that share the reload. */
   readonly allSteps: readonly ReloadSteps[];
   readonly dests: readonly string[];
+  /** Whether an earlier run has left the service with all of these files. */
+  readonly hadFiles: boolean;
   /** Whether the reload fails as soon as the child exits, instead of waiting for its restart. */
   readonly failsOnExit: boolean;
 }
@@ -48,7 +50,7 @@ export class ReloadedService {
   #exitError: Error | undefined;
   #failsOnExit = false;
   #lastAction: CommandResult | undefined;
-  #hasActionSucceeded = false;
+  #hasWorked = false;
   #liveness = { hasDied: false, hasReturned: false };
 
   constructor(action: ReloadAction, settings: ServiceSettings, listener: ChildListener) {
@@ -77,7 +79,7 @@ export class ReloadedService {
   }
 
   /** Takes no signal, because a running reload always completes. */
-  async reload({ steps, allSteps, dests, failsOnExit }: ReloadRequest): Promise<ReloadOutcome> {
+  async reload({ steps, allSteps, dests, hadFiles, failsOnExit }: ReloadRequest): Promise<ReloadOutcome> {
     const confirming = listConfirmingSteps(allSteps);
     const confirms = ({ probeCommand }: ReloadSteps): boolean => confirming.length > 0 || probeCommand !== undefined;
     const plan = {
@@ -89,6 +91,7 @@ export class ReloadedService {
       findFailure: () => (failsOnExit ? this.#exitError : undefined),
     };
     this.#failsOnExit = failsOnExit;
+    this.#hasWorked ||= hadFiles;
     const error = await this.#settings.reloadSlots.run(() => reload(plan, this.#settings));
     this.#failsOnExit = false;
     return { error, confirms, ...this.#liveness };
@@ -113,7 +116,7 @@ export class ReloadedService {
     this.#exitError = undefined;
     this.#liveness = { hasDied: this.#showsDeath(result), hasReturned: result.ok && this.#lastAction?.ok === false };
     this.#lastAction = result;
-    this.#hasActionSucceeded ||= result.ok;
+    this.#hasWorked ||= result.ok;
     const results = await Promise.all(observations.map((observation) => observation(result)));
     return results.find(({ ok }) => !ok) ?? result;
   }
@@ -123,7 +126,7 @@ export class ReloadedService {
     const [previous, { kind }] = [this.#lastAction, this.#action];
     if (ok || previous === undefined) return false;
     // On a new host, a command may fail differently only because the previous file is missing.
-    const isComparable = kind === 'http' || (kind === 'command' && this.#hasActionSucceeded);
+    const isComparable = kind === 'http' || (kind === 'command' && this.#hasWorked);
     return previous.ok || (isComparable && previous.outcome !== outcome);
   }
 }

@@ -140,7 +140,9 @@ export function reviseSuspects(queue: SuspectQueue, offered: readonly Candidate[
     const select = (isSame: boolean): Batch =>
       withCandidates(batch, (each) => {
         const candidate = latest.get(toKey(each));
-        return candidate !== undefined && isSameChange(candidate, each) === isSame ? [candidate] : [];
+        return candidate !== undefined && (candidate.isFatal === true || isSameChange(candidate, each)) === isSame
+          ? [candidate]
+          : [];
       });
     // A key may have corrected an edit's output, so the edit's backoff starts again.
     const isEditChanged = batch.candidates.some((each) => each.edit && latest.has(toKey(each)) && !isCurrent(each));

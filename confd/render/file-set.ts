@@ -12,7 +12,7 @@ import type { SetStatus } from '../reload/set-status.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { CheckError } from '../targets/file-check.ts';
 import { GuardError } from '../targets/guards.ts';
-import { shortenDigest } from '../targets/rejected.ts';
+import { compareValues, shortenDigest } from '../targets/rejected.ts';
 import { exists } from '../targets/target.ts';
 import type { StagedFile } from '../targets/target-file.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
@@ -116,6 +116,10 @@ export class FileSet {
     const id = files.length === 1 ? files[0]!.version : identifyFiles(files);
     const trigger = files[0]?.trigger;
     const isCorrection = this.units.some(({ file }) => file.isCorrected);
+    const isFatal = changes.some(({ unit, output: { values } }) => {
+      const { content } = unit.file.rejections;
+      return content?.hasDied === true && values !== undefined && compareValues(content, values) === 'all';
+    });
     return {
       set: this.id,
       resource: this.#resource.id,
@@ -124,15 +128,16 @@ export class FileSet {
       edit: undefined,
       trigger,
       isCorrection,
+      isFatal,
       changes,
     };
   }
 
   /** Returns nothing for an edit other than the rejected one, which may be the fix. */
   findRejection(candidate: Candidate): EarlierRejection[] {
-    const { edit, digest } = candidate as FileCandidate;
+    const { edit, digest, isFatal } = candidate as FileCandidate;
     const [rejection] = this.units.flatMap(({ file }) => file.rejections[edit ? 'edit' : 'content'] ?? []);
-    const isSame = rejection?.digest === shortenDigest(digest);
+    const isSame = rejection?.digest === shortenDigest(digest) || (edit === undefined && isFatal === true);
     if (rejection === undefined || (edit !== undefined && !isSame)) return [];
     return [{ candidate, isSame, failure: { stage: 'reload', message: rejection.error, hasDied: rejection.hasDied } }];
   }
@@ -143,7 +148,7 @@ export class FileSet {
     await this.#settings.applySlots.run(async () => {
       for (const { unit, output } of changes)
         if (unit.isPending)
-          await unit.file.markRejected(edit ? 'edit' : 'content', { ...rejection, keys: output.keys });
+          await unit.file.markRejected(edit ? 'edit' : 'content', rejection, output.values ?? new Map());
     });
   }
 

@@ -1,5 +1,6 @@
 /** The result of rendering one target. */
 import { createHash } from 'node:crypto';
+import type { ValuesByKey } from '../targets/rejected.ts';
 import type { FileContent } from '../targets/target-file.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ServiceLists } from './applied-services.ts';
@@ -17,6 +18,8 @@ export interface Output extends Partial<RenderResult>, KeyChanges {
   /** Hash of the content. */
   readonly version: string;
   readonly revision: number;
+  /** The values of the changed keys, and of those that are blamed for a rejection. */
+  readonly values?: ValuesByKey;
   /** Identifies the keys that have changed since the previous render. */
   readonly trigger?: string;
 }

@@ -245,10 +245,12 @@ export class ReloadDriver {
   async #reload(entries: readonly Entry[], rollback: ReloadRollback | undefined): Promise<GroupEvent> {
     const owners = [...new Set(entries.map(({ owner }) => owner))];
     const steps = owners.map(({ reload }) => reload);
+    const units = entries.flatMap(({ files }) => files.pendingUnits);
     const outcome = await this.#service!.reload({
       steps,
       allSteps: Array.from(this.#group.members, ({ reload }) => reload),
-      dests: entries.flatMap(({ files }) => files.pendingUnits.map(({ resource }) => resource.dest)),
+      dests: units.map(({ resource }) => resource.dest),
+      hadFiles: units.length > 0 && units.every(({ file }) => file.wasLoaded),
       failsOnExit: owners.some(({ pacing }) => pacing !== undefined),
     });
     const { error, confirms, hasDied, hasReturned } = outcome;

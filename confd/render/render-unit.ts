@@ -154,7 +154,6 @@ export class RenderUnit implements KeyReader {
 
   noteChange(key: string): void {
     this.run.noteChange();
-    this.file.noteChange(key);
     this.isStale = true;
     this.#changedKeys.add({ keys: [key], changedAtMs: Date.now() });
   }
@@ -168,7 +167,7 @@ export class RenderUnit implements KeyReader {
     const accepted = run.isBroken || mayBeRejected ? run.renderAccepted(tree) : undefined;
     if (run.lacksNames) return;
     if ((latest ?? accepted) === undefined) this.failRender('render', run.error);
-    else this.#setOutput(latest ?? accepted, revision, accepted);
+    else this.#setOutput(latest ?? accepted, revision, accepted, tree);
     if (latest !== undefined || accepted === undefined) return;
     // The next pass retries the latest version. An unusable template file is reported once for all of its targets.
     this.isStale = true;
@@ -257,11 +256,16 @@ export class RenderUnit implements KeyReader {
     this.#recordedVersion = displayVersion;
   }
 
-  #setOutput(rendered: RenderResult | undefined, keysRevision: number, accepted?: RenderResult): void {
+  #setOutput(rendered: RenderResult | undefined, keysRevision: number, accepted?: RenderResult, tree?: KeyTree): void {
     const [superseded, { trigger }] = [this.#output, this.#changedKeys];
     if (superseded !== undefined && superseded.keys !== this.#written?.keys) this.#changedKeys.add(superseded);
     const revision = Math.max(keysRevision, this.run.servicesRevision);
-    const common = { ...this.#changedKeys.take(), trigger, revision };
+    const changes = this.#changedKeys.take();
+    // A service's instances have no value in the tree, so a change that includes one cannot be recognized later.
+    const known = changes.keys.some((key) => key.endsWith('/')) ? [] : changes.keys;
+    const values = new Map([...known, ...this.file.blamedKeys].map((key) => [key, tree?.node(key)?.value]));
+    if (tree !== undefined) this.file.noteValues(values);
+    const common = { ...changes, trigger, revision, values };
     this.#output = { ...rendered, ...common, version: hashContent(rendered?.content) };
     this.#fallback = accepted && { ...accepted, ...common, version: hashContent(accepted.content) };
     this.isStale = false;

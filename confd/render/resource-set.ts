@@ -47,6 +47,8 @@ export class ResourceSet {
   readonly #retired = new AbortController();
   /** Whether the markers of an earlier run have yet to be read. */
   #needsRecovery: boolean;
+  /** With `--sync-only`, the other markers are left to the run that reloads. */
+  #needsRejections: boolean;
   #hasOffered = false;
   #reloadCount = 0;
   #reloadedAtMs: number | undefined;
@@ -79,6 +81,7 @@ export class ResourceSet {
       (template) => new TemplateTargets(resource.id, template, requirements, settings, templates, accepted),
     );
     this.#needsRecovery = reloads || (runsCommands && together);
+    this.#needsRejections = settings.syncOnly;
     if (reload.haproxySocket !== undefined) this.#liveUpdater = new LiveUpdater(reload.haproxySocket, settings);
     if (rollout === undefined || !runsCommands) return;
     if (settings.rolloutStore !== undefined) this.pacing = new Pacing(resource, this.#units, settings, host);
@@ -298,6 +301,8 @@ export class ResourceSet {
 
   /** Returns what an earlier run has left unfinished. Must follow {@link load}, which finds the `for_each` files. */
   async recover(): Promise<SetOffer[]> {
+    if (this.#needsRejections) for (const { file } of this.#units) await file.readMarkers();
+    this.#needsRejections = false;
     if (!this.#needsRecovery) return [];
     this.#needsRecovery = false;
     await Promise.all(

@@ -3,10 +3,12 @@
  * the next run from giving the change to a service that is about to start. A rollback must not fail for lack of this
  * file, so errors are ignored.
  */
+import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { isObject, isString, tryParseJson } from '../../model/json.ts';
+import type { KeyValueText } from '../../lib/text/byte-text.ts';
+import { isObject, isRecordOf, isString, tryParseJson } from '../../model/json.ts';
 import { exists } from './target.ts';
 
 /** A short digest reveals little about secrets, and a collision only delays a reload. */
@@ -17,8 +19,8 @@ export type ChangeKind = 'edit' | 'content';
 
 export interface Rejection {
   readonly digest: string;
-  /** The keys that had changed. */
-  readonly keys: readonly string[];
+  /** The keys that had changed, with the digests of their values. Empty if they are unknown. */
+  readonly keys: Readonly<Record<string, string>>;
   readonly error: string;
   readonly hasDied: boolean;
 }
@@ -29,10 +31,25 @@ export const getRejectionPath = (dest: string): string => join(dirname(dest), `.
 
 export const shortenDigest = (digest: string): string => digest.slice(0, DIGEST_LENGTH);
 
+/** Undefined for a key that does not exist. */
+export type ValuesByKey = ReadonlyMap<string, KeyValueText | undefined>;
+
+export const digestValue = (value: KeyValueText | undefined): string =>
+  value === undefined ? '' : shortenDigest(createHash('sha256').update(value).digest('base64'));
+
+/** How many of the rejected keys still have their values. Undefined if the keys are unknown. */
+export function compareValues({ keys }: Rejection, values: ValuesByKey): 'all' | 'some' | 'none' | undefined {
+  const areSame = Object.entries(keys).map(
+    ([key, digest]) => !values.has(key) || digestValue(values.get(key)) === digest,
+  );
+  if (areSame.length === 0) return undefined;
+  return areSame.every(Boolean) ? 'all' : areSame.includes(true) ? 'some' : 'none';
+}
+
 function parseRejection({ digest, keys, error, hasDied }: Record<string, unknown>): Rejection {
   return {
     digest: isString(digest) ? digest : '',
-    keys: Array.isArray(keys) ? keys.filter(isString) : [],
+    keys: isRecordOf(keys, isString) ? (keys as Record<string, string>) : {},
     error: isString(error) ? error : 'the service has rejected an earlier change',
     hasDied: hasDied === true,
   };

@@ -22,10 +22,13 @@ import {
 } from './previous.ts';
 import {
   type ChangeKind,
+  compareValues,
+  digestValue,
   getRejectionPath,
   type Rejection,
   type Rejections,
   readRejections,
+  type ValuesByKey,
   writeRejections,
 } from './rejected.ts';
 import type { StagedFileCleaner } from './stale-stages.ts';
@@ -117,6 +120,8 @@ export class TargetFile {
   /** The target path with symlinks resolved. */
   #dest: string;
   #hasRemovedStaleFiles = false;
+  /** Whether the target existed at startup, with no reload pending. */
+  wasLoaded = false;
   /** Whether the target existed at startup. */
   #wasPresent = false;
   /** Whether the last write has begun to replace the target, and has not been undone. */
@@ -191,7 +196,6 @@ export class TargetFile {
       unproven,
       path: undefined,
     };
-    if (syncOnly) this.#rejections = await readRejections(place.dest);
     if (this.#isCorrected) await this.#setRejections({ ...this.#rejections, content: undefined });
     if (!current.inSync) {
       // Without a reload, nothing shows whether the change has been corrected.
@@ -234,6 +238,7 @@ export class TargetFile {
     this.#dest = dest;
     this.#rejections = await readRejections(dest);
     this.#wasPresent = isPresent!;
+    this.wasLoaded = isPresent! && !isPending;
     return {
       isPending: isPending! && this.#requirements.needsReload,
       isUnchecked: isUnchecked!,
@@ -273,20 +278,29 @@ export class TargetFile {
     return this.#rejections;
   }
 
-  /** Whether one of the keys of the rejected content has changed again. */
+  /** Whether every key of the rejected content has changed again. */
   get isCorrected(): boolean {
     return this.#isCorrected;
   }
 
-  noteChange(key: string): void {
-    this.#isCorrected ||= this.#rejections.content?.keys.includes(key) === true;
+  /** The keys of the rejected content, whose values each output must include. */
+  get blamedKeys(): string[] {
+    return Object.keys(this.#rejections.content?.keys ?? {});
   }
 
   /** Other keys keep changing a rejected file, so only those of the first rejection are blamed. */
-  markRejected(kind: ChangeKind, rejection: Rejection): Promise<void> {
-    const { keys } = this.#rejections[kind] ?? rejection;
+  markRejected(kind: ChangeKind, rejection: Omit<Rejection, 'keys'>, values: ValuesByKey): Promise<void> {
+    const earlier = this.#rejections[kind];
+    const names = earlier === undefined ? [...values.keys()] : Object.keys(earlier.keys);
+    const keys = Object.fromEntries(names.map((key) => [key, digestValue(values.get(key))]));
     if (kind === 'content') this.#isCorrected = false;
     return this.#setRejections({ ...this.#rejections, [kind]: { ...rejection, keys } });
+  }
+
+  /** Must be called after each render. */
+  noteValues(values: ValuesByKey): void {
+    const { content } = this.#rejections;
+    this.#isCorrected ||= content !== undefined && compareValues(content, values) === 'none';
   }
 
   clearRejections(): Promise<void> {

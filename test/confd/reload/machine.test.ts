@@ -462,7 +462,10 @@ describe('a service that is down', () => {
   });
 
   it('is not given the file that it has died of again', () => {
-    const group: Group = createGroup((files) => files.get('a/x') !== 'fatal' || (group.isRunning = false));
+    const group: Group = createGroup((files) => {
+      if (files.get('a/x') === 'fatal') group.isRunning = false;
+      return files.get('a/x') !== 'fatal';
+    });
     group.offer({ 'a/x': 'fatal' });
     group.isRunning = true;
     group.wait(DAY_MS);

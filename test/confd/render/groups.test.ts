@@ -162,15 +162,16 @@ describe('a rollback', () => {
   });
 
   describe('and a stop of the service', () => {
+    const CRASHING_RELOAD = 'test -e OUT/down && exit 7; ! grep -q bad OUT/x || { touch OUT/down; exit 52; }';
     const once = (options = {}) => fixture.createRenderer(options).once(new AbortController().signal);
 
-    async function rejectAndStop(reload = 'test ! -e OUT/down && ! grep -q bad OUT/x') {
+    async function rejectAndStop(reload = 'test ! -e OUT/down && ! grep -q bad OUT/x', others = {}) {
       await fixture.put({ '/app/a': 'good', '/app/other': '1' });
       await fixture.writeTemplate('x', '{{getv "/app/a"}} {{getv "/app/other"}}');
       await defineResource(`reload_cmd = "${reload}"`);
       const renderer = fixture.start();
       await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-      await fixture.put({ '/app/a': 'bad' });
+      await fixture.put({ '/app/a': 'bad', ...others });
       await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back');
       await writeFile(fixture.outPath('down'), '');
       return renderer;
@@ -195,10 +196,42 @@ describe('a rollback', () => {
       expect(fixture.read('x')).toBe('good 1');
     });
 
+    it.each([{}, { syncOnly: true }])('installs a correction in a later run with %o', async (options) => {
+      await rejectAndStop();
+      await fixture.stop();
+      await fixture.put({ '/app/a': 'corrected' });
+      await once(options);
+      expect(fixture.read('x')).toBe('corrected 1');
+    });
+
+    it('does not take a change to the harmless key of a rejected release for a correction', async () => {
+      const renderer = await rejectAndStop(undefined, { '/app/other': '2' });
+      const count = fixture.reloads.length;
+      await fixture.put({ '/app/other': '3' });
+      await expect.poll(() => fixture.reloads.length).toBeGreaterThanOrEqual(count + 2);
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back');
+      await fixture.stop();
+      expect(fixture.read('x')).toBe('good 1');
+    });
+
+    it('recognizes a crash in the first reload after a restart, and does not repeat it for other keys', async () => {
+      await fixture.put({ '/app/a': 'good', '/app/other': '1' });
+      await fixture.writeTemplate('x', '{{getv "/app/a"}} {{getv "/app/other"}}');
+      await writeFile(fixture.outPath('x'), 'good 1');
+      await defineResource(`reload_cmd = "${CRASHING_RELOAD}"`);
+      const renderer = fixture.start();
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+      await fixture.put({ '/app/a': 'bad' });
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('went down');
+      await fixture.stop();
+      await rm(fixture.outPath('down'));
+      await fixture.put({ '/app/other': '2' });
+      expect(await once()).toBe(1);
+      expect([fixture.read('x'), fixture.read('down')]).toEqual(['good 1', undefined]);
+    });
+
     it('recognizes a crash by a reload command that fails in another way', async () => {
-      const renderer = await rejectAndStop(
-        'test -e OUT/down && exit 7; ! grep -q bad OUT/x || { touch OUT/down; exit 52; }',
-      );
+      const renderer = await rejectAndStop(CRASHING_RELOAD);
       expect(renderer.status()[0]).toMatchObject({
         error: { message: expect.stringContaining('went down') },
         nextRetryMs: undefined,
