@@ -16,13 +16,17 @@ function getPreviousPath(dest: string): string {
   return join(dirname(dest), `.${basename(dest)}.roster-previous`);
 }
 
-/** Stages a copy with the mode and owner of the original. */
+/** Stages a copy with the mode of the original, and with its owner if this process may set that. */
 function stageCopy(
   dest: string,
   original: Pick<TargetState, 'mode' | 'uid' | 'gid'>,
   content: Buffer,
 ): Promise<string> {
-  return stageFile({ dest, mode: undefined, uid: undefined, gid: undefined }, original, content);
+  const place = { dest, mode: undefined, uid: undefined, gid: undefined };
+  return stageFile(place, original, content).catch((error: unknown) => {
+    if (getErrorCode(error) !== 'EPERM') throw error;
+    return stageFile(place, { ...original, uid: undefined, gid: undefined }, content);
+  });
 }
 
 /** Returns whether the current version has not been accepted yet. */
