@@ -68,7 +68,7 @@ async function readEvidence(store: Store, source: HaltSource, configuration: Con
     !hasDrift && subscribers.length > 0 && subscribers.every(({ runs, rejection }) => runs >= release && !rejection);
   if (hasRecovered) outcomes.delete(release);
   if (halted ?? skipped) outcomes.set(release, halted ?? 'failed');
-  for (const each of skipped ?? []) outcomes.getOrInsert(each, 'incomplete');
+  for (const each of skipped ?? []) if (!outcomes.has(each)) outcomes.set(each, 'incomplete');
   const isChanged = outcomes.size !== stored.size || outcomes.get(release) !== stored.get(release);
   return { groups, subscribers, outcomes, isChanged };
 }
