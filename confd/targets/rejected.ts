@@ -17,7 +17,7 @@ const DIGEST_LENGTH = 4;
 /** A template edit is identified by the template's text, and any other change by the file's content. */
 export type ChangeKind = 'edit' | 'content';
 
-export interface Rejection {
+export interface RejectedChange {
   readonly digest: string;
   /** The keys that had changed, with the digests of their values. Empty if they are unknown. */
   readonly keys: Readonly<Record<string, string>>;
@@ -25,7 +25,7 @@ export interface Rejection {
   readonly hasDied: boolean;
 }
 
-export type Rejections = Readonly<Partial<Record<ChangeKind, Rejection | undefined>>>;
+export type Rejections = Readonly<Partial<Record<ChangeKind, RejectedChange | undefined>>>;
 
 export const getRejectionPath = (dest: string): string => join(dirname(dest), `.${basename(dest)}.roster-rejected`);
 
@@ -38,7 +38,7 @@ export const digestValue = (value: KeyValueText | undefined): string =>
   value === undefined ? '' : shortenDigest(createHash('sha256').update(value).digest('base64'));
 
 /** How many of the rejected keys still have their values. Undefined if the keys are unknown. */
-export function compareValues({ keys }: Rejection, values: ValuesByKey): 'all' | 'some' | 'none' | undefined {
+export function compareValues({ keys }: RejectedChange, values: ValuesByKey): 'all' | 'some' | 'none' | undefined {
   const areSame = Object.entries(keys).map(
     ([key, digest]) => !values.has(key) || digestValue(values.get(key)) === digest,
   );
@@ -46,7 +46,7 @@ export function compareValues({ keys }: Rejection, values: ValuesByKey): 'all' |
   return areSame.every(Boolean) ? 'all' : areSame.includes(true) ? 'some' : 'none';
 }
 
-function parseRejection({ digest, keys, error, hasDied }: Record<string, unknown>): Rejection {
+function parseRejection({ digest, keys, error, hasDied }: Record<string, unknown>): RejectedChange {
   return {
     digest: isString(digest) ? digest : '',
     keys: isRecordOf(keys, isString) ? (keys as Record<string, string>) : {},

@@ -25,7 +25,7 @@ import {
   compareValues,
   digestValue,
   getRejectionPath,
-  type Rejection,
+  type RejectedChange,
   type Rejections,
   readRejections,
   type ValuesByKey,
@@ -289,7 +289,7 @@ export class TargetFile {
   }
 
   /** Other keys keep changing a rejected file, so only those of the first rejection are blamed. */
-  markRejected(kind: ChangeKind, rejection: Omit<Rejection, 'keys'>, values: ValuesByKey): Promise<void> {
+  markRejected(kind: ChangeKind, rejection: Omit<RejectedChange, 'keys'>, values: ValuesByKey): Promise<void> {
     const earlier = this.#rejections[kind];
     const names = earlier === undefined ? [...values.keys()] : Object.keys(earlier.keys);
     const keys = Object.fromEntries(names.map((key) => [key, digestValue(values.get(key))]));

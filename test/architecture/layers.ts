@@ -510,7 +510,14 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
   'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', ...BASIC_LIBRARIES, 'core/util'],
-  'confd/reload': ['lib/docker', 'confd/events.ts', 'model/grouping.ts', ...BASIC_LIBRARIES, 'lib/process'],
+  'confd/reload': [
+    'lib/docker',
+    'confd/events.ts',
+    'model/grouping.ts',
+    'model/release-report.ts',
+    ...BASIC_LIBRARIES,
+    'lib/process',
+  ],
   'confd/proxies': [
     'confd/reload',
     'confd/templates',
@@ -536,6 +543,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'core/util',
   ],
   'confd/targets': [
+    'lib/text/byte-text.ts',
     'confd/resources',
     'confd/reload',
     'confd/keys',

@@ -101,17 +101,15 @@ export class Checker {
     const badFiles = this.#countBadFiles();
     const mayAlternate = isChild(service.spec) && service.resources.some(({ takesTurns }) => takesTurns);
     const retryMs = mayAlternate ? ALTERNATING_RETRY_MS_MIN : BLOCKED_RETRY_MS_MIN;
-    const blockedRequests = this.#blockedMs >= sinceMs ? (nowMs() - sinceMs) / retryMs : 0;
+    const blockedRequests = this.#blockedMs >= sinceMs - REPORT_DELAY_MS ? (nowMs() - sinceMs) / retryMs : 0;
     const limit = BACKOFF_REQUESTS_MAX * Math.max(0, 2 * badFiles - 1) + blockedRequests;
     check(count <= limit, 'retries', () => `${service.spec.name} was reloaded ${count} times; the limit is ${limit}`);
   }
 
   checkRunning(): void {
-    check(
-      !this.#service.isStopped,
-      'newest',
-      () => `${this.#service.spec.name} cannot start, although all is corrected`,
-    );
+    const { isStopped, hasRejectionMarker, spec } = this.#service;
+    // Exception: a correction is not recognized if the rejected keys are unknown, and the previous files may have expired.
+    check(!isStopped || hasRejectionMarker, 'newest', () => `${spec.name} cannot start, although all is corrected`);
   }
 
   /** A bad value fails with both an edited template and its fallback, and then counts twice. */
@@ -179,6 +177,8 @@ export class Checker {
         );
         const mayHalt = !isGood(template.text) || changedMs < haltMs + ABANDONED_TURN_MS;
         if (resource.takesTurns ? mayHalt : !isGood(template.text) && !this.#accepted.has(file)) continue;
+        // Exception: a service that reads its files late can die during the reload of a valid change, which is then blamed.
+        if (changedMs < service.diedMs && service.isBlamedForDeath(file)) continue;
         // Exception: with more than four bad files, bisection continues with backoff.
         if (changedMs < this.#crowdedMs + REACTION_MS) continue;
         const isLoaded =

@@ -40,6 +40,8 @@ export class Service {
   lastLoaded: Files = new Map();
   /** The values and templates that the running service has rejected, as far as the renderer can know and may roll back. */
   readonly rejected = new Set<string>();
+  /** When the service last died of a file. */
+  diedMs = Number.NEGATIVE_INFINITY;
   /** When a child that had loaded its files last exited. */
   exitedMs = 0;
   fault: CommandFault | undefined;
@@ -112,6 +114,10 @@ export class Service {
   /** Called when the renderer may have missed the outcome of a reload. */
   forgetRejections(): void {
     this.rejected.clear();
+  }
+
+  isBlamedForDeath(file: string): boolean {
+    return readText(`${this.directory}/.${file}.roster-rejected`)?.includes('"hasDied":true') === true;
   }
 
   get hasRejectionMarker(): boolean {
@@ -331,6 +337,7 @@ export class Service {
     const isKnown = culprits.every((part) => this.rejected.has(part));
     if (isRestored && reportsFailures(this.spec)) for (const part of culprits) this.rejected.add(part);
     if (!this.spec.isFragile) return;
+    this.diedMs = nowMs();
     const files = formatFiles(disk);
     check(!isKnown || files !== this.#fatalFiles, 'fatal', () => `${this.spec.name} dies of ${files} again`);
     this.#fatalFiles = changes.length === 1 ? files : undefined;
