@@ -99,9 +99,12 @@ export class Checker {
     const service = this.#service;
     const count = service.requestsMs.filter((atMs) => atMs >= sinceMs).length;
     const badFiles = this.#countBadFiles();
-    const mayAlternate = isChild(service.spec) && service.resources.some(({ takesTurns }) => takesTurns);
+    const takesTurns = service.resources.some((resource) => resource.takesTurns);
+    const mayAlternate = isChild(service.spec) && takesTurns;
     const retryMs = mayAlternate ? ALTERNATING_RETRY_MS_MIN : BLOCKED_RETRY_MS_MIN;
-    const blockedRequests = this.#blockedMs >= sinceMs - REPORT_DELAY_MS ? (nowMs() - sinceMs) / retryMs : 0;
+    // A turn can have waited for a service on another host.
+    const blockedMs = Math.max(this.#blockedMs, takesTurns ? this.#fleetFaultMs : 0);
+    const blockedRequests = blockedMs >= sinceMs - REPORT_DELAY_MS ? (nowMs() - sinceMs) / retryMs : 0;
     const limit = BACKOFF_REQUESTS_MAX * Math.max(0, 2 * badFiles - 1) + blockedRequests;
     check(count <= limit, 'retries', () => `${service.spec.name} was reloaded ${count} times; the limit is ${limit}`);
   }
