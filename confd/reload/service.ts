@@ -122,9 +122,11 @@ export class ReloadedService {
   }
 
   /** A service that is down all along fails each action in the same way. A signal cannot fail because of its files. */
-  #showsDeath({ ok, outcome }: CommandResult): boolean {
+  #showsDeath({ ok, outcome, exit }: CommandResult): boolean {
     const [previous, { kind }] = [this.#lastAction, this.#action];
     if (ok || previous === undefined) return false;
+    // A command that has timed out shows nothing about the service.
+    if (kind === 'command' && (exit === undefined || previous.exit === undefined)) return false;
     // On a new host, a command may fail differently only because the previous file is missing.
     const isComparable = kind === 'http' || (kind === 'command' && this.#hasWorked);
     return previous.ok || (isComparable && previous.outcome !== outcome);

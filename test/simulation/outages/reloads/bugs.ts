@@ -41,7 +41,7 @@ const ROWS: readonly Row[] = [
   ['down-gets-rejected-file', 'rejected', 'stopAfterRejection', MACHINE, '|| findBatch(each) !== undefined', ''],
   ['down-gets-rejected-value', 'rejected', 'stopAfterRejection', MACHINE, 'options.rollback && state.suspects.length > 0', 'false'],
   ['reboot-gets-rejected-file', 'rejected', 'stopAfterRejection', FILE_SET, 'rejection === undefined ||', 'true ||'],
-  ['keeps-fatal-file', 'rejected', 'badKeys,fragile', 'confd/reload/service', 'ok || previous === undefined', 'true'],
+  ['keeps-fatal-file', 'fatal', 'badKeys,fragile', 'confd/reload/service', 'ok || previous === undefined', 'true'],
   ['retries-fatal-file', 'fatal', 'badKeys,fragile', SUSPECTS, 'if (batch.failure.hasDied)', 'if (false)'],
   ['outage-never-rolls-back', 'rejected', 'badKeys,failingCommands', MACHINE, '% RETRIES_PER_ROLLBACK === 0', '=== 0'],
   ['restart-forgets-template', 'progress', 'restartAfterBadEdit', 'confd/render/accepted-templates', '&& isObject(sources)', '&& false'],
