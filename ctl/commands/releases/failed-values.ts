@@ -34,7 +34,13 @@ export async function assertNotFailed(
 /** Rejects the promotion of a canary that an instance is rejecting. */
 export async function assertNotRejected(context: Context, state: CanaryState): Promise<void> {
   const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
-  const failure = findCanaryFailure(state, subscribers ?? []);
+  const progress = new ProgressReader(context.client, context.call);
+  const groups = (await readIfPermitted(openStore(context), progress.read(state.prefix))) ?? [];
+  // An instance's report can lag behind the `config resume` that has ended its halt.
+  const resumed = groups.flatMap(({ halts, members }) =>
+    halts.length === 0 ? members.map(({ instance }) => instance) : [],
+  );
+  const failure = findCanaryFailure(state, subscribers?.filter(({ name }) => !resumed.includes(name)) ?? []);
   if (failure?.kind !== 'rejected') return;
   const error = new CommandError(sanitizeForTerminal(`${failure.name} rejected this release: ${failure.why}`));
   error.hint = `run rosterctl config abort ${shellQuoteKey(state.prefix)}, or use --force to promote it`;

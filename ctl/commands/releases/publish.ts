@@ -137,9 +137,6 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
     await assertMatchesSchemas(context, prefix, plan.changes.map(toPairChange), isRollback);
     if (!isAbort && plan.conflicts.length === 0 && (current.kind === 'canary' || needsRelease(current, plan)))
       await checkRelease(context, prefix, applyChanges(current, plan.changes), isRollback);
-    const isPromotion =
-      current.kind === 'canary' && place.release === current.canary.release && flags.canary === undefined;
-    if (isPromotion && !flags.force) await assertNotRejected(context, current);
     // A canary's values were checked when it started.
     if (current.kind === 'stable' && needsRelease(current, plan)) {
       const values = applyChanges(current, [...plan.changes, ...plan.conflicts]);
@@ -279,6 +276,7 @@ async function advanceCanary(
   }
   if (flags.canary === undefined) {
     await assertNoFinding(context, state.prefix);
+    if (!flags.force) await assertNotRejected(context, state);
     if (!(await submitRelease(context, state, preparePromotion(state, record, plan.changes), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
