@@ -56,6 +56,8 @@ export class Service {
   #child: SimulatedProgram | undefined;
   /** The files that the service last died of. */
   #fatalFiles: string | undefined;
+  /** False if the renderer that made the last request has exited. */
+  #isObserved = true;
   #pendingLoads = 0;
   #hasLoadFailed = false;
   #hasCommandFailed = false;
@@ -189,6 +191,7 @@ export class Service {
       this.#unconfirmedCount = this.resources.filter(({ takesTurns }) => takesTurns).length;
     this.#retries.noteRendererExit(!this.isPending);
     if (this.isPending) this.forgetRejections();
+    this.#isObserved = false;
     this.#child = undefined;
     if (isChild(this.spec)) this.loaded = undefined;
     else
@@ -287,7 +290,9 @@ export class Service {
     const isRepeat = files === this.#requested && nowMs() - this.#editedMs > REPEAT_MS_MAX;
     if (isRepeat)
       check(this.#unconfirmedCount-- > 0, 'needless', () => `${this.spec.name} is asked to load ${files} again`);
-    this.#requested = files;
+    // Exception: a retry can reach a child that has just been restarted with files that it is about to reject.
+    this.#requested = isChild(this.spec) && ![...disk.values()].every(isLoadable) ? undefined : files;
+    this.#isObserved = true;
     this.requestsMs.push(nowMs());
     // A child also loads its files when it is restarted after a crash.
     if (isChild(this.spec)) return;
@@ -335,7 +340,8 @@ export class Service {
     const isRestored = this.resources.every(({ rollback, takesTurns }) => rollback && !takesTurns);
     const culprits = changes.flatMap(([, text]) => text.split(' ')).filter((part) => !isLoadable(part));
     const isKnown = culprits.every((part) => this.rejected.has(part));
-    if (isRestored && reportsFailures(this.spec)) for (const part of culprits) this.rejected.add(part);
+    if (isRestored && this.#isObserved && reportsFailures(this.spec))
+      for (const part of culprits) this.rejected.add(part);
     if (!this.spec.isFragile) return;
     this.diedMs = nowMs();
     const files = formatFiles(disk);
