@@ -104,7 +104,7 @@ export class Checker {
     const retryMs = mayAlternate ? ALTERNATING_RETRY_MS_MIN : BLOCKED_RETRY_MS_MIN;
     // A turn can have waited for a service on another host.
     const blockedMs = Math.max(this.#blockedMs, takesTurns ? this.#fleetFaultMs : 0);
-    const blockedRequests = blockedMs >= sinceMs - REPORT_DELAY_MS ? (nowMs() - sinceMs) / retryMs : 0;
+    const blockedRequests = blockedMs >= sinceMs - REACTION_MS ? (nowMs() - sinceMs) / retryMs : 0;
     const limit = BACKOFF_REQUESTS_MAX * Math.max(0, 2 * badFiles - 1) + blockedRequests;
     check(count <= limit, 'retries', () => `${service.spec.name} was reloaded ${count} times; the limit is ${limit}`);
   }

@@ -56,6 +56,8 @@ export class RetryChecker {
   }
 
   reset(): void {
+    // A fault can hold back new content for any length of time.
+    this.noteNewContent();
     this.#requests = [];
     this.#culprit = undefined;
   }
