@@ -198,7 +198,7 @@ export class TargetFile {
     };
     if (this.#isCorrected) await this.#setRejections({ ...this.#rejections, content: undefined });
     if (!current.inSync) {
-      // Without a reload, nothing shows whether the change has been corrected.
+      // Without a reload, the file could not be rolled back again.
       if (syncOnly && (this.#rejections.edit ?? this.#rejections.content) !== undefined) {
         throw new GuardError(
           `the service has rejected the last change to this file; run without --sync-only, or delete ${getRejectionPath(place.dest)}`,
