@@ -189,18 +189,22 @@ export class Config<T = ConfigTree> extends Live<T> {
    */
   protected async rejectDrift(reason: Error): Promise<boolean> {
     const live = this.#latestSnapshot;
-    if (live === undefined) return false;
     try {
-      const [stable] = (await this.#releases?.loadFallbacks(live, AbortSignal.timeout(FALLBACK_TIMEOUT_MS))) ?? [];
+      const stable = await this.loadStableReleases();
       const rejected = this.value;
       if (stable === undefined || isDeepStrictEqual(await this.interpret(stable.state), rejected)) return false;
-      this.#drift = { layers: live.layers, reason, stable };
+      this.#drift = { layers: live!.layers, reason, stable };
       await this.#reevaluate?.();
       return this.value !== rejected;
     } catch {
       // The releases are unreadable or invalid, so there is nothing to fall back to.
       return false;
     }
+  }
+
+  protected async loadStableReleases(): Promise<FallbackRelease | undefined> {
+    const live = this.#latestSnapshot;
+    return live && (await this.#releases?.loadFallbacks(live, AbortSignal.timeout(FALLBACK_TIMEOUT_MS)))?.[0];
   }
 
   protected noteEvaluation({ report }: Evaluation): void {

@@ -9,7 +9,7 @@ import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
 import { ManagedKeys } from '../presence/kept-keys.ts';
 import type { DesiredKeys } from '../presence/lease-writer.ts';
 
-const REPORT_TTL_SECONDS = 30;
+export const REPORT_TTL_SECONDS = 30;
 const RETRY_MIN_MS = 1_000;
 /** A user who may only read is always denied, so retry only rarely. */
 const DENIED_REPORT_RETRY_MS = 10 * DENIED_RETRY_MS;

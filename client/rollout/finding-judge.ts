@@ -2,44 +2,38 @@
 import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { formatReleaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
-import { isSameChange, type RolloutChange } from '../../model/rollouts/change.ts';
+import { isSameVersion, type RolloutChange } from '../../model/rollouts/change.ts';
 import { isNewBlame } from '../../model/rollouts/instance.ts';
 import { readIfPermitted, type Store } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { ClientStore } from '../kv/model-store.ts';
 import type { CoordinatedInstance } from './coordinated-instance.ts';
 import type { GroupSnapshot } from './group-reader.ts';
-import type { GroupStore } from './group-store.ts';
 
 export class FindingJudge {
   readonly #client: EtcdClient;
-  readonly #store: GroupStore;
   readonly #instance: CoordinatedInstance;
 
-  constructor(client: EtcdClient, store: GroupStore, instance: CoordinatedInstance) {
+  constructor(client: EtcdClient, instance: CoordinatedInstance) {
     this.#client = client;
-    this.#store = store;
     this.#instance = instance;
   }
 
   /** Resolves with false if there is nothing to do. */
-  async reconcile({ blame, halts, acceptedChanges }: GroupSnapshot, options: CallOptions): Promise<boolean> {
+  async reconcile({ blame, accepted }: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
-    const { phase, target } = state;
-    const { change } = target;
-    if (change === undefined || !('toleratedRate' in phase) || phase.toleratedRate === 1) return false;
-    if (phase.kind === 'restarting' && halts.some((halt) => halt.isFinding && isSameChange(halt.change, change))) {
-      this.#instance.dispatch({ kind: 'recalled' });
-      return true;
-    }
-    if (blame === undefined || !isNewBlame(state, blame)) return false;
+    const { phase, trial } = state;
+    if (trial?.version === undefined || phase.kind === 'returning' || !blame || !isNewBlame(state, blame)) return false;
     const isExcused =
-      acceptedChanges.some((accepted) => isSameChange(accepted, change)) ||
-      (await isRollback(new ClientStore(this.#client, options), phase.previous.change, change));
-    const isRollingOut = !isExcused && (await this.#store.isRollingOut(change, options));
+      accepted.some((version) => isSameVersion(version, trial.version)) ||
+      (await isRollback(
+        new ClientStore(this.#client, options),
+        trial.previous?.change,
+        state.target.change ?? trial.version,
+      ));
     // The finding may have been about a run that has ended meanwhile, or predate this one's health.
     if (this.#instance.getState() === state)
-      this.#instance.dispatch(isExcused ? { kind: 'excused' } : { kind: 'blamed', ...blame, isRollingOut });
+      this.#instance.dispatch(isExcused ? { kind: 'excused' } : { kind: 'blamed', ...blame });
     return true;
   }
 }

@@ -11,6 +11,8 @@ import {
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { decodeText, keyBytes, prefixRange, type RequestRange } from '../kv/key.ts';
 
+export const LAST_TURN_NAME = 'any';
+
 export const encodeRecord = (record: Parameters<typeof formatRecord>[0]): Buffer => Buffer.from(formatRecord(record));
 export const toSingleKeyRange = (key: string): RequestRange => ({ key: keyBytes(key), range_end: '' });
 export const parseRecordName = ({ key }: KeyValue): string => byteStringToUtf8(key.slice(key.lastIndexOf('/') + 1));
@@ -28,7 +30,7 @@ export class GroupKeys {
     this.root = formatGroupPrefix(name);
   }
 
-  /** Baselines and halts. */
+  /** The record of each track. */
   get state(): RequestRange {
     return prefixRange(`${this.root}state/`);
   }

@@ -1,19 +1,20 @@
 /** Reads everything that an instance's decisions depend on, in one transaction whose size is independent of the group's. */
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
-import type { KeyValue, RangeResponse } from '../../core/wire/messages.ts';
+import type { KeyValue, RangeResponse, RequestOp } from '../../core/wire/messages.ts';
 import { formatPauseKey } from '../../model/releases/key-layout.ts';
+import type { Group } from '../../model/rollouts/admission.ts';
 import { isDrainedByName } from '../../model/rollouts/availability.ts';
-import type { RolloutChange } from '../../model/rollouts/change.ts';
+import type { RolloutChange, Version } from '../../model/rollouts/change.ts';
 import { formatResumeKey, parsePause, parseResumption, type Waiver } from '../../model/rollouts/controls.ts';
-import type { Group } from '../../model/rollouts/decisions.ts';
 import { type Blame, findBlame } from '../../model/rollouts/findings.ts';
-import { type Baseline, parseBaseline, parseCall, parseHalt } from '../../model/rollouts/records.ts';
+import type { Tracks } from '../../model/rollouts/group-record.ts';
+import { parseCall, parseHalt, parseVersions, type Section } from '../../model/rollouts/records.ts';
 import { type Finding, formatFindingPrefix, parseTrafficRecord } from '../../model/traffic/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { filterReadable, isDenial, isPermitted } from '../kv/denial.ts';
 import { decodeText, prefixRange, type RequestRange } from '../kv/key.ts';
 import { get } from '../kv/txn.ts';
-import { type GroupKeys, indexByName, parseRecordName, toSingleKeyRange } from './group-keys.ts';
+import { type GroupKeys, indexByName, LAST_TURN_NAME, parseRecordName, toSingleKeyRange } from './group-keys.ts';
 
 /** What the instance's permissions let it see. */
 export interface Visibility {
@@ -22,16 +23,25 @@ export interface Visibility {
   readonly readsFindings: boolean;
 }
 
-export interface GroupSnapshot extends Group, Visibility {
+export interface GroupSnapshot extends Group, Tracks, Visibility {
   readonly revision: number;
-  /** The IDs of the halts that an operator has lifted. Undefined if the user lacks permission to read them. */
-  readonly resumedHaltIds: readonly string[] | undefined;
+  /** The IDs of the halts that an operator has lifted. */
+  readonly resumedHaltIds: readonly string[];
+  /** The versions that an operator has forced. */
+  readonly forced: readonly Version[];
+  /** The last restart that an operator has asked for. */
+  readonly restart: string | undefined;
+  /** The number of instances in either queue. */
+  readonly waiting: number;
+  readonly lastTurnRevision: number;
+  readonly seats: number;
+  readonly hasSeat: boolean;
   /** The prefixes that are known not to be paused. */
   readonly unpaused: readonly string[];
   /** How the instance is failing real requests, if it is. */
   readonly blame: Blame | undefined;
-  /** The changes that an operator has resumed despite a finding. */
-  readonly acceptedChanges: readonly RolloutChange[];
+  /** The versions that an operator has resumed despite a finding. */
+  readonly accepted: readonly Version[];
   /** Whether an override matches this instance by name. */
   readonly isDrainedByName: boolean;
   /** This instance's own records, as currently stored. */
@@ -47,6 +57,7 @@ export interface GroupSnapshot extends Group, Visibility {
 interface Reader {
   /** Identifies this process's ticket and turn. */
   readonly id: string;
+  readonly instance: string;
   readonly prefixes: readonly string[];
   /** The name under which to look for overrides. Undefined if the instance knows whether it is drained. */
   readonly overrideName: string | undefined;
@@ -88,7 +99,7 @@ export class GroupReader {
     options: CallOptions,
   ): Promise<GroupSnapshot> {
     const keys = this.#keys;
-    const { id, prefixes, overrideName, registration } = this.#reader;
+    const { id, instance, prefixes, overrideName, registration } = this.#reader;
     if (change !== undefined && change.revision !== this.#deniedRevision) this.#deniedKeys.clear();
     this.#deniedRevision = change?.revision ?? this.#deniedRevision;
     const keyName = member ?? id;
@@ -103,44 +114,67 @@ export class GroupReader {
     const controls = [resumeKey, ...pausable, ...(overrides ? [overrides] : []), ...findingRanges].filter(
       ({ key }) => !this.#deniedKeys.has(key),
     );
-    const success = [
-      ...(['members', 'unhealthy', 'turns', 'alive'] as const).map((section) => get(keys.section(section), COUNT_ONLY)),
-      ...(['members', 'unhealthy'] as const).map((section) => get(keys.record(section, keyName), COUNT_ONLY)),
-      ...(['queue', 'priorityQueue', 'turns', 'alive'] as const).map((section) => get(keys.record(section, id))),
-      get(keys.record('calls', keyName)),
-      get(keys.section('halts')),
-      get(keys.section('baselines')),
-      ...controls.map((range) => get(range)),
-    ];
+    const count = (section: Section): RequestOp => get(keys.section(section), COUNT_ONLY);
+    const getOwn = (section: Section, name: string): RequestOp => get(keys.record(section, name));
+    const requests = {
+      members: count('members'),
+      unhealthy: count('unhealthy'),
+      turns: count('turns'),
+      alive: count('alive'),
+      queue: count('queue'),
+      priorityQueue: count('priorityQueue'),
+      blocked: count('blocked'),
+      seats: count('seats'),
+      ownMember: get(keys.record('members', keyName), COUNT_ONLY),
+      ownUnhealthy: getOwn('unhealthy', keyName),
+      ownSeat: getOwn('seats', encodeURIComponent(instance)),
+      ticket: getOwn('queue', id),
+      priorityTicket: getOwn('priorityQueue', id),
+      ownTurn: getOwn('turns', id),
+      ownAlive: getOwn('alive', id),
+      call: getOwn('calls', keyName),
+      lastTurn: getOwn('lastTurn', LAST_TURN_NAME),
+      halts: get(keys.section('halts')),
+      versions: get(keys.section('versions')),
+    };
+    const success = [...Object.values(requests), ...controls.map((range) => get(range))];
     const response = await this.#client
       .txn({ success }, options)
       .catch((error: unknown) => this.#dropDeniedControls(error, controls, options));
     if (response === undefined) return this.read(member, change, options);
     const ranges = response.responses.map(({ response_range }) => response_range as RangeResponse);
-    const [members = 0, unhealthy = 0, turns = 0, alive = 0, ownMember = 0, ownUnhealthy = 0] = ranges.map(
-      ({ count }) => count,
-    );
-    const [ticket = [], priorityTicket = [], ownTurn = [], ownAlive = [], calls = [], halts = [], baselines = []] =
-      ranges.slice(6).map(({ kvs }) => kvs);
+    const read = Object.fromEntries(Object.keys(requests).map((name, at) => [name, ranges[at]])) as Record<
+      keyof typeof requests,
+      RangeResponse
+    >;
+    const [members, turnCount] = [read.members.count - read.ownMember.count, read.turns.count - read.ownTurn.count];
     const byControl = new Map(controls.map((range, at) => [range, ranges.at(at - controls.length)!.kvs]));
-    const resumption = byControl.get(resumeKey)?.map(({ value }) => parseResumption(decodeText(value)));
+    const [resumption] = byControl.get(resumeKey)?.map(({ value }) => parseResumption(decodeText(value))) ?? [];
     const ownOverrides = indexByName((overrides && byControl.get(overrides)) ?? []);
     const findings = findingRanges.flatMap((range) => byControl.get(range) ?? []).flatMap(toFinding);
-    const selectOwn = (waivers: readonly Waiver[] = []): RolloutChange[] =>
+    const selectOwn = (waivers: readonly Waiver[] = []): Version[] =>
       waivers.flatMap(({ group, change: waived }) => (group === keys.name.group ? waived : []));
-    this.#isAlone = members === ownMember;
+    this.#isAlone = members === 0;
     return {
       revision: response.header!.revision,
       prefix: keys.name.prefix,
-      members: members - ownMember,
-      unhealthy: unhealthy - ownUnhealthy,
-      turnCount: turns - ownTurn.length,
-      hasAbandonedTurns: turns - ownTurn.length > alive - ownAlive.length,
-      halts: halts.flatMap((stored) => {
+      members,
+      unhealthy: read.unhealthy.count - read.ownUnhealthy.count,
+      queued: read.queue.count - read.ticket.count,
+      waiting: read.queue.count + read.priorityQueue.count,
+      isBlocked: read.blocked.count > 0,
+      turnCount,
+      hasAbandonedTurns: turnCount > read.alive.count - read.ownAlive.count,
+      lastTurnRevision: read.lastTurn.kvs[0]?.mod_revision ?? 0,
+      seats: read.seats.count,
+      hasSeat: read.ownSeat.count > 0,
+      halts: read.halts.kvs.flatMap((stored) => {
         const halt = parseHalt(decodeText(stored.value));
         return halt?.change.track === parseRecordName(stored) ? { ...halt, revision: stored.mod_revision } : [];
       }),
-      baselines: new Map(baselines.flatMap(toBaselineEntry)),
+      versions: new Map(
+        read.versions.kvs.map((stored) => [parseRecordName(stored), parseVersions(decodeText(stored.value))]),
+      ),
       pauses: pausable.flatMap(
         (range) => byControl.get(range)?.map(({ value }) => parsePause(range.prefix, decodeText(value))) ?? [],
       ),
@@ -148,17 +182,18 @@ export class GroupReader {
       unpausable: allPrefixes.filter(
         (prefix) => !pausable.some((range) => range.prefix === prefix && byControl.has(range)),
       ),
-      resumedHaltIds: resumption?.flatMap((each) => each.halts),
-      waivers: selectOwn(resumption?.[0]?.waivers),
-      acceptedChanges: selectOwn(resumption?.[0]?.accepted),
+      resumedHaltIds: resumption?.halts ?? [],
+      forced: selectOwn(resumption?.waivers),
+      accepted: selectOwn(resumption?.accepted),
+      restart: resumption?.restart,
       readsFindings: findingRanges.some((range) => byControl.has(range)),
       blame: registration && findBlame(findings, registration.id, this.#isAlone),
       isDrainedByName: overrideName !== undefined && isDrainedByName(overrideName, ownOverrides),
       keyName,
-      ticket: ticket[0] ?? priorityTicket[0],
-      isTurnStored: ownTurn.length > 0,
-      turnLease: ownAlive[0]?.lease,
-      unansweredCall: calls.find(({ value }) => !parseCall(decodeText(value)).isAnswered),
+      ticket: read.ticket.kvs[0] ?? read.priorityTicket.kvs[0],
+      isTurnStored: read.ownTurn.count > 0,
+      turnLease: read.ownAlive.kvs[0]?.lease,
+      unansweredCall: read.call.kvs.find(({ value }) => !parseCall(decodeText(value)).isAnswered),
       controls: controls.map(({ key, range_end }) => ({ key, range_end })),
     };
   }
@@ -183,12 +218,4 @@ function listFindingRanges({ service, id }: RegisteredName, isAlone: boolean): R
 function toFinding({ key, value }: KeyValue): Finding[] {
   const record = parseTrafficRecord(byteStringToUtf8(key), decodeText(value));
   return record?.kind === 'finding' ? [record.finding] : [];
-}
-
-function toBaselineEntry(stored: KeyValue): [string, Baseline][] {
-  const baseline = parseBaseline(decodeText(stored.value));
-  if (baseline === undefined) return [];
-  // After a restore, an instance can record a revision that the store has not reached.
-  const revision = Math.min(baseline.change.revision, stored.mod_revision);
-  return [[parseRecordName(stored), { ...baseline, change: { ...baseline.change, revision } }]];
 }

@@ -1,14 +1,19 @@
-/** Transactions on one group's queue, turns, halts and baselines; see model/rollouts/records.ts. Each write is atomic. */
+/** Transactions on one group's queue, turns and record; see model/rollouts/records.ts. Each write is atomic. */
 import { type Compare, type KeyValue, type RequestOp, SortOrder, SortTarget } from '../../core/wire/messages.ts';
-import { isSameChange, type RolloutChange } from '../../model/rollouts/change.ts';
-import type { StoredHalt } from '../../model/rollouts/decisions.ts';
-import { type Baseline, type Halt, parseTurn, type Section, type Turn } from '../../model/rollouts/records.ts';
+import { isCanaryTrack } from '../../model/rollouts/change.ts';
+import {
+  type GroupRecord,
+  parseTurn,
+  type Section,
+  type StoredHalt,
+  type Turn,
+  toStoredVersions,
+} from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { decodeText, keyBytes } from '../kv/key.ts';
 import { del, get, present, put, unchanged, unchangedSince } from '../kv/txn.ts';
-import { encodeRecord, type GroupKeys, parseRecordName } from './group-keys.ts';
+import { encodeRecord, type GroupKeys, LAST_TURN_NAME, parseRecordName } from './group-keys.ts';
 import type { GroupSnapshot } from './group-reader.ts';
-import { isSuperseded } from './stamps.ts';
 
 const QUEUES = ['queue', 'priorityQueue'] as const;
 type Queue = (typeof QUEUES)[number];
@@ -19,8 +24,11 @@ export interface AbandonedTurn {
   readonly turn: Turn | undefined;
 }
 
-/** A small sample of records is enough to identify the change that is rolling out. */
-const SAMPLE_SIZE = 8;
+export interface TurnLeases {
+  readonly marker: bigint;
+  /** 0 for a turn that must outlive its holder. */
+  readonly turn: bigint;
+}
 
 export class GroupStore {
   readonly keys: GroupKeys;
@@ -32,20 +40,6 @@ export class GroupStore {
     this.#client = client;
     this.keys = keys;
     this.#id = id;
-  }
-
-  /** Whether another instance is waiting for `change`, restarting with it, or has failed with it. */
-  async isRollingOut(change: RolloutChange, options: CallOptions): Promise<boolean> {
-    const success = ([...QUEUES, 'turns', 'halts'] as const).map((section) =>
-      get(this.keys.section(section), { limit: SAMPLE_SIZE }),
-    );
-    const { responses } = await this.#client.txn({ success }, options);
-    return responses
-      .flatMap(({ response_range }) => response_range!.kvs)
-      .some(
-        (stored) =>
-          parseRecordName(stored) !== this.#id && isSameChange(parseTurn(decodeText(stored.value))?.change, change),
-      );
   }
 
   isInQueue(ticket: KeyValue, queue: Queue): boolean {
@@ -71,17 +65,18 @@ export class GroupStore {
     return this.findPredecessor(ticket, queue, options);
   }
 
-  /** Fails if a turn has started or a halt, baseline or control was written since `snapshot`, or if the ticket is gone. */
-  takeTurn(turn: Turn, lease: bigint, snapshot: GroupSnapshot, options: CallOptions): Promise<boolean> {
+  /** Fails if a turn has started or the record or a control was written since `snapshot`, or if the ticket is gone. */
+  takeTurn(turn: Turn, leases: TurnLeases, snapshot: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const { revision, controls, isTurnStored, ticket } = snapshot;
     const compare = [this.keys.turns, this.keys.state, ...controls].map((range) => unchangedSince(range, revision));
-    compare.push(present(isTurnStored || ticket === undefined ? this.#key('turns') : { key: ticket.key }));
-    return this.#commit(compare, this.#buildTurnWrites(turn, lease), options);
+    if (isTurnStored) compare.push(present(this.#key('turns')));
+    else if (ticket !== undefined) compare.push(present({ key: ticket.key }));
+    return this.#commit(compare, this.#buildTurnWrites(turn, leases), options);
   }
 
   /** Records a restart that is already in progress. */
-  async recordActiveTurn(turn: Turn, lease: bigint, options: CallOptions): Promise<void> {
-    await this.#commit([], this.#buildTurnWrites(turn, lease), options);
+  async recordActiveTurn(turn: Turn, leases: TurnLeases, options: CallOptions): Promise<void> {
+    await this.#commit([], this.#buildTurnWrites(turn, leases), options);
   }
 
   /** Gives up the ticket and the turn. This works even when the store is full. */
@@ -106,27 +101,17 @@ export class GroupStore {
     await this.#commit([unchanged(stored, stored.mod_revision)], [del(stored)], options);
   }
 
-  /**
-   * Records a halt and resets the baseline to the values before the failed change. Fails if the state has changed since
-   * `snapshot`.
-   */
-  async putHalt(
-    { id, instance, change, previous, reason, log, pause, isFinding }: Halt,
+  /** Writes what differs between the two records. Fails if any track's record has changed since `snapshot`. */
+  putRecord(
+    track: string,
+    before: GroupRecord,
+    after: GroupRecord,
     snapshot: GroupSnapshot,
     options: CallOptions,
   ): Promise<boolean> {
-    const halt = { id, instance, change, previous, reason, log, pause, isFinding };
-    const writes = [put(this.#key('halts', change.track), encodeRecord(halt))];
-    const stored = snapshot.baselines.get(change.track);
-    // The halted values are the current ones. Compare by value, because a rewrite changes the stamps.
-    if (
-      stored === undefined ||
-      (stored.change.local === change.local && !(await isSuperseded(this.#client, stored.change, options)))
-    ) {
-      const key = this.#key('baselines', change.track);
-      const isUsable = previous?.track === change.track && !isSameChange(previous, change);
-      writes.push(isUsable ? put(key, encodeRecord({ change: previous, isTested: false })) : del(key));
-    }
+    const versions = toStoredVersions(isCanaryTrack(track) ? { ...after, stable: undefined } : after);
+    const [writes, haltKey] = [[put(this.#key('versions', track), encodeRecord(versions))], this.#key('halts', track)];
+    if (after.halt !== before.halt) writes.push(after.halt ? put(haltKey, encodeRecord(after.halt)) : del(haltKey));
     return this.#commit([unchangedSince(this.keys.state, snapshot.revision)], writes, options);
   }
 
@@ -135,29 +120,18 @@ export class GroupStore {
     await this.#commit([unchanged(key, revision)], [del(key)], options);
   }
 
-  /** Pass undefined to delete the baseline. Fails if the state has changed since `snapshot`. */
-  putBaseline(
-    track: string,
-    baseline: Baseline | undefined,
-    snapshot: GroupSnapshot,
-    options: CallOptions,
-  ): Promise<boolean> {
-    const key = this.#key('baselines', track);
-    const write = baseline === undefined ? del(key) : put(key, encodeRecord(baseline));
-    return this.#commit([unchangedSince(this.keys.state, snapshot.revision)], [write], options);
-  }
-
   #key(section: Section, name = this.#id): string {
     return this.keys.record(section, name);
   }
 
   /** The turn invalidates all answers to calls, because this instance may have given one. */
-  #buildTurnWrites(turn: Turn, lease: bigint): RequestOp[] {
+  #buildTurnWrites(turn: Turn, leases: TurnLeases): RequestOp[] {
     return [
       ...QUEUES.map((queue) => del(this.#key(queue))),
       del(this.keys.section('calls')),
-      put(this.#key('turns'), encodeRecord(turn)),
-      put(this.#key('alive'), encodeRecord(undefined), lease),
+      put(this.#key('turns'), encodeRecord(turn), leases.turn),
+      put(this.#key('alive'), encodeRecord(undefined), leases.marker),
+      put(this.#key('lastTurn', LAST_TURN_NAME), encodeRecord(undefined)),
     ];
   }
 

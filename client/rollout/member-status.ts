@@ -1,19 +1,19 @@
 /** Derives what an instance reports to its group from its state. */
+import { toMemberState } from '../../model/rollouts/admission.ts';
 import { toAvailability } from '../../model/rollouts/availability.ts';
-import { findHalt, type Group, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
-import { hasTurn, type InstanceRolloutState, isStable, type ValueSet } from '../../model/rollouts/instance.ts';
+import { hasTurn, type InstanceRolloutState, isSteady, type ValueSet } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
-import type { RolloutMember, Shortage, Turn } from '../../model/rollouts/records.ts';
+import type { RolloutMember, Shortage, StoredHalt, Turn } from '../../model/rollouts/records.ts';
 
 type Releases = Readonly<Record<string, number>>;
 
 export interface RolloutMemberStatus
-  extends Pick<RolloutMember, 'state' | 'stamps' | 'reason' | 'availability' | 'check' | 'shortage'> {
+  extends Pick<RolloutMember, 'state' | 'stamps' | 'reason' | 'availability' | 'check' | 'shortage' | 'restart'> {
   readonly halt: StoredHalt | undefined;
   /** The releases of the wanted values, and of the values that the application is running with. */
   readonly releases: Releases;
   readonly runningReleases: Releases;
-  /** Whether healthy instances should yield to this one. */
+  /** Whether the instance is starting or unhealthy, and has no turn. */
   readonly isUnhealthy: boolean;
   /** The turn that the shortage prevents. */
   readonly blockedTurn: Turn | undefined;
@@ -26,13 +26,12 @@ export interface Blockage {
 
 export function toMemberStatus(
   instance: InstanceRolloutState<ValueSet>,
-  group: Pick<Group, 'halts'>,
   policy: RolloutPolicy,
   blockage: Blockage | undefined,
 ): RolloutMemberStatus {
-  const { wanted, target, failure, health } = instance;
-  const state = toMemberState(instance, group);
-  const halt = state === 'halted' ? findHalt(group, wanted.change) : undefined;
+  const { wanted, target, failure, health, outlook, restart = '' } = instance;
+  const state = toMemberState(instance);
+  const halt = state === 'halted' ? outlook?.halt : undefined;
   const { shortage, turn } = (state === 'waiting' && blockage) || {};
   return {
     state,
@@ -44,7 +43,8 @@ export function toMemberStatus(
     availability: toAvailability(instance),
     check: health.kind === 'healthy' ? undefined : policy.healthCheck,
     shortage,
+    restart,
     blockedTurn: turn,
-    isUnhealthy: !isStable(instance) && !hasTurn(instance),
+    isUnhealthy: !isSteady(instance) && !hasTurn(instance),
   };
 }

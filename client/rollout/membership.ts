@@ -3,13 +3,13 @@
  * publishers can see it.
  */
 import { hasCauseOutside, type Stamps } from '../../model/rollouts/change.ts';
-import type { StoredHalt } from '../../model/rollouts/decisions.ts';
 import {
   formatGroupPrefix,
   formatRecord,
   type GroupName,
   type HaltSummary,
   SECTIONS,
+  type StoredHalt,
 } from '../../model/rollouts/records.ts';
 import { SubscriberKey } from '../config/subscriber-key.ts';
 import type { EtcdClient } from '../kv/api.ts';
@@ -79,7 +79,7 @@ export class RolloutMembership {
         stamps: selectStamps(stamps, prefix),
         release: selectRelease(releases, prefix),
         runs: selectRelease(runningReleases, prefix),
-        ...(unpausable.includes(prefix) && { ignoresPause: true }),
+        ...(unpausable.some((each) => prefix.startsWith(each)) && { ignoresPause: true }),
         ...(readsFindings && { readsFindings }),
       };
       key.update({ runs: 0, labels: {}, node: '', rollout });

@@ -6,8 +6,9 @@ import { randomUUID } from 'node:crypto';
 import { isTransient } from '../../core/errors.ts';
 import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
-import { formatTrack, isSameChange } from '../../model/rollouts/change.ts';
-import { findHalt, needsFallback, type StoredHalt, toMemberState } from '../../model/rollouts/decisions.ts';
+import { decideStart, toMemberState } from '../../model/rollouts/admission.ts';
+import { formatTrack, isSameChange, isSameVersion } from '../../model/rollouts/change.ts';
+import { findSharedHalt, selectRecord } from '../../model/rollouts/group-record.ts';
 import {
   type ApplicationExit,
   createInstance,
@@ -17,25 +18,27 @@ import {
   transition,
 } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
-import { formatGroupPrefix, type GroupName, type MemberState } from '../../model/rollouts/records.ts';
+import { findNewest, formatGroupPrefix, type GroupName, type MemberState } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
-import { ignoreDenial, isDenial } from '../kv/denial.ts';
+import { isDenial } from '../kv/denial.ts';
 import { FreshnessTracker } from '../mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
-import { loadBaseline } from './baseline.ts';
 import type { CoordinatedInstance } from './coordinated-instance.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { recordCrash } from './crash-record.ts';
 import { GroupKeys, toSingleKeyRange } from './group-keys.ts';
 import { GroupReader, type GroupSnapshot, type RegisteredName, type Visibility } from './group-reader.ts';
 import { GroupStore } from './group-store.ts';
-import { HaltKeeper } from './halt-keeper.ts';
-import { chooseInitialTarget, type StartOptions } from './initial-target.ts';
 import { type Blockage, toMemberStatus } from './member-status.ts';
 import { RolloutMembership } from './membership.ts';
 import { type Offer, type RolloutValues, readChange, toValues } from './offer.ts';
+import { type OutputSource, VersionOutputs } from './outputs.ts';
+import { areStampsCurrent } from './stamps.ts';
+import { logTransition } from './transition-log.ts';
 import { TURN_TTL_SECONDS } from './turn-lease.ts';
 
+/** Maximum time that the store can delay the start of an application whose host has kept values. */
+const START_TIMEOUT_MS = 5_000;
 /** Maximum time that the store can delay shutdown or crash recovery. */
 const CALL_TIMEOUT_MS = 2_000;
 /** A turn abandoned just before a change only becomes visible once its lease expires. */
@@ -69,12 +72,19 @@ export interface RolloutOptions {
    * must check, and then call {@link Rollout.noteHealth}.
    */
   confirmHealth?(): boolean;
-  /** Whether a check is running or has just failed. The application is not stable until {@link Rollout.noteHealth} follows. */
+  /** Whether a check is running or has just failed. The application is not steady until {@link Rollout.noteHealth} follows. */
   isHealthInDoubt?(): boolean;
-  /** Called when the application must be restarted with {@link Rollout.target}. */
+  /** Called when the application must be started or restarted with {@link Rollout.target}. */
   onRestart(): void;
-  /** Called after every change of {@link Rollout.state} or {@link Rollout.halt}. */
+  /** Called after every change of {@link Rollout.state}. */
   onChange?(): void;
+}
+
+export interface StartOptions<T> extends OutputSource<T> {
+  /** The last values on this host. They are used if there is no `stable` to return to. */
+  readonly kept?: Offer<T> | undefined;
+  /** Whether the application outlives this process, and is running with `kept`. */
+  readonly isRunning?: boolean;
 }
 
 type State<T> = InstanceRolloutState<RolloutValues<T>>;
@@ -86,22 +96,22 @@ export class Rollout<T> {
   readonly #ranges: readonly string[];
   readonly #reader: GroupReader;
   readonly #store: GroupStore;
-  readonly #haltKeeper: HaltKeeper;
   readonly #coordinator: Coordinator;
   readonly #membership: RolloutMembership;
   readonly #tracker = new FreshnessTracker();
   readonly #stop = new AbortController();
   #wakeController = new AbortController();
   #state: State<T> | undefined;
-  #halts: readonly StoredHalt[] = [];
+  #outputs: VersionOutputs<T> | undefined;
   #visibility: Visibility = { unpausable: [], readsFindings: false };
   /** The latest offer, until its stamps are read. */
   #unstampedOffer: Offer<T> | undefined;
   #offeredMs = Number.NEGATIVE_INFINITY;
-  #loadFallback: StartOptions<T>['loadFallback'] | undefined;
-  /** The last canary for which a fallback was sought. A fallback that fails is not retried. */
-  #endedCanary: Pick<State<T>, 'target' | 'wanted'> | undefined;
+  /** The wanted values, if the store is known to have newer ones. */
+  #outdatedValues: RolloutValues<T> | undefined;
   #timer: NodeJS.Timeout | undefined;
+  /** Resolves once the instance has nothing left to do for now, or a pass has failed. */
+  #settled = Promise.withResolvers<void>();
   /** The passes since this instance last waited, or the number of turns last changed. */
   #busyPasses = 0;
   #turnCount = 0;
@@ -120,7 +130,7 @@ export class Rollout<T> {
     this.#name = { prefix: prefixes.at(-1)!, group };
     const [keys, id] = [new GroupKeys(this.#name), randomUUID()];
     const overrideName = reportsDrains ? undefined : instance;
-    this.#reader = new GroupReader(client, keys, { id, prefixes, overrideName, registration });
+    this.#reader = new GroupReader(client, keys, { id, instance, prefixes, overrideName, registration });
     this.#store = new GroupStore(client, keys, id);
     this.#membership = new RolloutMembership(client, this.#name, prefixes, instance);
     const self: CoordinatedInstance = {
@@ -133,15 +143,17 @@ export class Rollout<T> {
         this.#awaitsHealth ||= !isCurrent;
         return isCurrent;
       },
+      hasCurrentInputs: (call) => this.#hasCurrentInputs(call),
+      isOutdated: () => this.state.wanted === this.#outdatedValues,
+      noteProposal: (version, values) => this.#outputs!.noteProposal(version, values as RolloutValues<T>),
       readGroup: (call) => this.#reader.read(undefined, undefined, call),
       dispatch: (event) => this.#dispatch(event),
       wake: () => this.#wakeController.abort(),
     };
-    this.#haltKeeper = new HaltKeeper(client, this.#store, self);
-    this.#coordinator = new Coordinator(client, this.#store, this.#haltKeeper, self);
+    this.#coordinator = new Coordinator(client, this.#store, self);
   }
 
-  /** Defined once {@link start} has resolved. */
+  /** Defined once {@link start} has been called. */
   get state(): State<T> {
     return this.#state!;
   }
@@ -151,12 +163,7 @@ export class Rollout<T> {
   }
 
   get status(): MemberState {
-    return toMemberState(this.state, { halts: this.#halts });
-  }
-
-  /** The halt that blocks the desired values, if any. */
-  get halt(): StoredHalt | undefined {
-    return findHalt({ halts: this.#halts }, this.#state?.wanted.change);
+    return toMemberState(this.state);
   }
 
   /** Whether the instance is next, but too few others are serving. */
@@ -164,26 +171,26 @@ export class Rollout<T> {
     return this.#blockage !== undefined && this.status === 'waiting';
   }
 
-  /** Chooses the first {@link target}. Never waits for a turn, and never rejects. */
-  async start(newest: Offer<T>, options: StartOptions<T>): Promise<void> {
-    this.#loadFallback = options.loadFallback;
-    const context = {
-      client: this.#client,
-      name: this.#name,
-      ranges: this.#ranges,
-      reader: this.#reader,
-      store: this.#store,
-      haltKeeper: this.#haltKeeper,
-      log: this.#options.log,
-    };
-    const chosen = await chooseInitialTarget(context, newest, options, this.#stop.signal);
-    const wanted = chosen?.wanted ?? toValues(newest);
-    const target = options.running === undefined ? (chosen?.target ?? wanted) : toValues(options.running);
-    if (wanted.change === undefined) this.#unstampedOffer ??= newest;
-    this.#state = createInstance(wanted, target.id === wanted.id ? wanted : target, performance.now());
+  /**
+   * Chooses the first {@link target}, and never rejects. The phase stays `stopped`, until `onRestart` is called, if the
+   * only values to be had are halted, or may be.
+   */
+  async start(newest: Offer<T>, { kept, isRunning = false, ...source }: StartOptions<T>): Promise<void> {
+    this.#outputs = new VersionOutputs(this.#client, source);
+    this.#unstampedOffer ??= newest;
+    this.#state = createInstance(toValues(newest), toValues(kept ?? newest), isRunning, performance.now());
     if (this.#stop.signal.aborted) return;
-    this.#publish();
     this.#runLoop = this.#run(this.#stop.signal);
+    if (newest.origin !== undefined || kept?.id !== newest.id) await this.#settle(START_TIMEOUT_MS);
+    if (this.state.phase.kind !== 'stopped' || this.#stop.signal.aborted) return this.#publish();
+    if (this.state.outlook === undefined && kept !== undefined)
+      this.#dispatch({ kind: 'move', to: 'stable', hasTurn: false });
+    else this.#startWithoutTurn();
+    if (this.state.phase.kind !== 'stopped') return;
+    const cause = this.state.outlook
+      ? 'the rollout is halted, and the previous values cannot be read'
+      : "the rollout's state cannot be read";
+    this.#options.log.warn(this.#name, `waiting to start, because ${cause}`);
   }
 
   /** Must be called after every configuration read, even if the values are unchanged. */
@@ -191,13 +198,6 @@ export class Rollout<T> {
     this.#unstampedOffer = offer;
     this.#offeredMs = performance.now();
     this.#wakeController.abort();
-  }
-
-  /** Makes `offer` the target without taking a turn. Use this when the application has already exited. */
-  force(offer: Offer<T>): void {
-    this.offer(offer);
-    this.#dispatch({ kind: 'offer', values: toValues(offer) });
-    this.#dispatch({ kind: 'bypass' });
   }
 
   /** Records that the application has been started with {@link target}. */
@@ -209,53 +209,37 @@ export class Rollout<T> {
     this.#dispatch({ kind: 'drain', isDrained });
   }
 
-  /** `healthyMs` is the time of the last successful check, if the checks are not continuous. */
-  noteHealth(isHealthy: boolean, healthyMs?: number): void {
-    const previous = this.state;
-    this.#dispatch({ kind: 'health', isHealthy, healthyMs });
+  noteHealth(isHealthy: boolean): void {
+    this.#dispatch({ kind: 'health', isHealthy });
     if (this.#awaitsHealth) this.#wakeController.abort();
-    if (isHealthy || this.state === previous || previous.phase.kind !== 'probation') return;
-    void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));
   }
 
-  /** Records that the application's own deadline to become healthy has passed. */
-  noteExpired(): void {
-    this.#dispatch({ kind: 'expired' });
-  }
-
-  /** Records that {@link target} has failed outside a turn, and that the application has recovered with `offer`. */
-  noteRestored(offer: Offer<T>, reason: string): void {
-    this.#dispatch({ kind: 'restored', values: toValues(offer), reason });
-  }
-
-  /** Records that the application exited on its own. Resolves with true if it should be started with {@link target}. */
-  async noteExit(exit: Pick<ApplicationExit, 'reason' | 'isClean' | 'isInconclusive'>): Promise<boolean> {
-    const exitedId = this.state.target.id;
+  /**
+   * Records that the application has exited on its own, or that its reload has failed. Resolves with true if it should
+   * be started with {@link target}.
+   */
+  async noteExit(exit: ApplicationExit, isCrash = !exit.isClean): Promise<boolean> {
     const ranMs = performance.now() - (this.state.startedMs ?? performance.now());
-    const isRollingOut = await this.#isRollingOut();
-    const isHalted = this.halt !== undefined;
-    if (this.#unstampedOffer !== undefined && this.#unstampedOffer.id !== this.state.wanted.id)
-      this.#dispatch({ kind: 'offer', values: toValues(this.#unstampedOffer) });
-    this.#dispatch({ kind: 'exited', ...exit, isRollingOut, isHalted });
-    const { startedMs, target, wanted } = this.state;
-    if (
-      startedMs === undefined &&
-      target.id === wanted.id &&
-      target.id !== exitedId &&
-      this.state.failure === undefined
-    )
-      this.#options.log.warn(
-        { ...this.#name, reason: exit.reason },
-        'the previous values have failed; starting again with the newest',
-      );
-    if (startedMs !== undefined && !exit.isClean && !exit.isInconclusive) await this.#recordCrash(exit.reason, ranMs);
+    this.#dispatch({ kind: 'exited', ...exit });
+    // Newer values may be the cure.
+    if (this.state.startedMs !== undefined && !exit.isClean) await this.#settle(CALL_TIMEOUT_MS);
+    if (this.state.startedMs !== undefined && isCrash) await this.#recordCrash(exit.reason, ranMs);
     return this.state.startedMs === undefined;
   }
 
-  /** Leaves the group gracefully, without halting the rollout. */
-  close(): Promise<void> {
-    this.#closed ??= this.#leave();
+  /** Leaves the group without halting the rollout. Unless `isStopped` on purpose, the instance counts as vanished. */
+  close(isStopped = true): Promise<void> {
+    this.#closed ??= this.#leave(isStopped);
     return this.#closed;
+  }
+
+  async #settle(timeoutMs: number): Promise<void> {
+    await withTimeout(this.#settled.promise, timeoutMs, this.#stop.signal);
+  }
+
+  #noteSettled(): void {
+    this.#settled.resolve();
+    this.#settled = Promise.withResolvers();
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -268,7 +252,9 @@ export class Rollout<T> {
         if (signal.aborted) return;
         const isDenied = isDenial(error);
         this.#warn(error);
-        if (isDenied && this.state.wanted.id !== this.state.target.id) this.#dispatch({ kind: 'bypass' });
+        if (isDenied) this.#moveWithoutCoordination();
+        else if (!isTransient(error)) this.#startWithoutTurn();
+        if (!isTransient(error)) this.#noteSettled();
         // The next offer checks the permission again.
         await sleep(isDenied ? Number.POSITIVE_INFINITY : backoff.next(), this.#wakeController.signal);
       }
@@ -283,7 +269,7 @@ export class Rollout<T> {
     if (!this.#options.reportsDrains) this.#dispatch({ kind: 'drain', isDrained: group.isDrainedByName }, false);
     this.#awaitsHealth = false;
     this.#visibility = { unpausable: group.unpausable, readsFindings: group.readsFindings };
-    this.#recordHalts(group.halts);
+    await this.#followRecord(group, call);
     const wait = await this.#coordinator.reconcile(group, call);
     this.#busyPasses = wait === undefined && group.turnCount === this.#turnCount ? this.#busyPasses + 1 : 0;
     this.#turnCount = group.turnCount;
@@ -291,37 +277,27 @@ export class Rollout<T> {
       throw new Error(`repeated writes under ${formatGroupPrefix(this.#name)} have made no progress`);
     if (wait === undefined) return;
     this.#recordBlockage(wait.blockage);
-    await this.#offerFallback(group, call);
-    if (!wake.signal.aborted) await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
+    if (wake.signal.aborted) return;
+    this.#noteSettled();
+    await withChildSignal(wake.signal, (signal) => this.#waitUntilDue(group, wait, signal));
   }
 
-  async #offerFallback(group: GroupSnapshot, call: CallOptions): Promise<void> {
-    const { target, wanted } = this.state;
-    const isTried = target === this.#endedCanary?.target && wanted.id === this.#endedCanary.wanted.id;
-    if (isTried || !needsFallback(this.state, group)) return;
-    const change = group.baselines.get(formatTrack(this.#ranges, false))?.change;
-    // Elsewhere, a denial means that the instance cannot coordinate, and restarts it with the halted values.
-    const baseline = change && (await loadBaseline(this.#client, change, wanted.change!, call).catch(ignoreDenial));
-    const fallback = baseline && (await this.#loadFallback!(baseline));
-    if (this.state.target !== target || this.state.wanted.id !== wanted.id) return;
-    this.#endedCanary = { target, wanted };
-    const isUsable = fallback?.isBaseline && fallback.id !== wanted.id;
-    const outcome = isUsable
-      ? "returning to the group's previous values"
-      : "keeping the canary's values, because no others are available";
-    this.#options.log.warn(this.#name, `the canary has ended, but the rollout is halted; ${outcome}`);
-    if (isUsable) this.#dispatch({ kind: 'fallback', values: toValues(fallback, change) });
+  async #followRecord(group: GroupSnapshot, call: CallOptions): Promise<void> {
+    const { change } = this.state.wanted;
+    const record = selectRecord(group, change?.track ?? formatTrack(this.#ranges, false));
+    const outputs = await this.#outputs!.read(record, this.state, call);
+    const halt = record.halt ?? (change && findSharedHalt(group, change));
+    const isForced = group.forced.some((version) => isSameVersion(version, findNewest(record)));
+    this.#dispatch({ kind: 'read', outlook: { ...record, ...outputs, halt, isForced } }, false);
   }
 
   async #stampOffer(call: CallOptions): Promise<void> {
     const offer = this.#unstampedOffer;
     if (offer === undefined) return;
     const change = offer.origin && (await readChange(this.#client, this.#ranges, offer.origin, call));
-    // `force` may have replaced this offer with a newer one.
-    if (this.#unstampedOffer !== offer) return this.#stampOffer(call);
-    this.#unstampedOffer = undefined;
+    if (this.#unstampedOffer === offer) this.#unstampedOffer = undefined;
     const known = this.state.wanted.change;
-    // A later revision of the same keys would make an idle instance replace the baseline.
+    // The first revision with these keys is the one that other instances have recorded.
     const isSame = change !== undefined && known !== undefined && isSameChange(known, change);
     const revision = isSame ? Math.min(known.revision, change.revision) : undefined;
     this.#dispatch(
@@ -330,15 +306,40 @@ export class Rollout<T> {
     );
   }
 
+  async #hasCurrentInputs(call: CallOptions): Promise<boolean> {
+    const { wanted } = this.state;
+    const isCurrent =
+      wanted !== this.#outdatedValues &&
+      wanted.change !== undefined &&
+      (await areStampsCurrent(this.#client, wanted.change.stamps, call));
+    if (!isCurrent) this.#outdatedValues = wanted;
+    return isCurrent;
+  }
+
+  /** For a store that has provided the record, but accepts no write. */
+  #startWithoutTurn(): void {
+    const { phase, outlook } = this.state;
+    if (phase.kind !== 'stopped' || outlook === undefined) return;
+    const admission = decideStart(this.state, outlook.halt !== undefined, false);
+    if (admission.kind !== 'stay') this.#dispatch({ kind: 'move', to: admission.to, hasTurn: false });
+  }
+
+  #moveWithoutCoordination(): void {
+    this.#dispatch({ kind: 'uncoordinated' }, false);
+    const { phase, wanted, target, failure } = this.state;
+    if (phase.kind === 'stopped' || (wanted.id !== target.id && wanted.id !== failure?.values.id))
+      this.#dispatch({ kind: 'move', to: 'newest', hasTurn: false, isAlone: true });
+  }
+
   async #waitUntilDue(
     { revision, turnCount: turns, controls, keyName }: GroupSnapshot,
-    { ranges, untilMs }: WakeCondition,
+    { ranges, untilMs = Number.POSITIVE_INFINITY }: WakeCondition,
     signal: AbortSignal,
   ): Promise<void> {
     const nowMs = performance.now();
     const recheckMs = this.#offeredMs + RECHECK_MS;
     const needsRecheck = turns > 0 && ranges === undefined && recheckMs > nowMs;
-    const dueMs = untilMs ?? (needsRecheck ? recheckMs : Number.POSITIVE_INFINITY);
+    const dueMs = needsRecheck ? Math.min(untilMs, recheckMs) : untilMs;
     const { keys } = this.#store;
     // These change only a few times per rollout, regardless of group size.
     const sharedRanges = [keys.state, ...controls, toSingleKeyRange(keys.record('calls', keyName))];
@@ -354,17 +355,15 @@ export class Rollout<T> {
     const { policy, log, onRestart } = this.#options;
     const state = transition(previous, event, policy, performance.now());
     this.#state = state;
-    if (state.target.id === state.wanted.id) this.#endedCanary = undefined;
     if (this.#stop.signal.aborted) return;
     this.#scheduleTick();
     if (state === previous) return;
-    const { failure } = state;
-    if (failure !== undefined && failure.reason !== previous.failure?.reason)
-      log.error(this.#name, `this instance ${failure.reason}`);
-    if (shouldWake && event.kind !== 'started') this.#wakeController.abort();
+    logTransition(log, this.#name, previous, state);
+    if (shouldWake) this.#wakeController.abort();
     this.#publish();
-    if (state.startedMs === undefined && (previous.startedMs !== undefined || previous.target.id !== state.target.id))
-      onRestart();
+    if (state.startedMs !== undefined || state.phase === previous.phase) return;
+    this.#noteSettled();
+    onRestart();
   }
 
   #scheduleTick(): void {
@@ -376,20 +375,6 @@ export class Rollout<T> {
 
   #tick(): void {
     if (this.state.health.kind !== 'healthy' || !this.#options.isHealthInDoubt?.()) this.#dispatch({ kind: 'tick' });
-  }
-
-  #recordHalts(halts: readonly StoredHalt[]): void {
-    const { log } = this.#options;
-    for (const { id, instance, reason, pause } of halts) {
-      if (this.#halts.some((known) => known.id === id)) continue;
-      if (pause === undefined) log.error({ ...this.#name, instance, reason }, 'the rollout is halted');
-      else log.warn({ ...this.#name, paused: pause.prefix, by: pause.by }, 'the rollout is paused');
-    }
-    const hasEnded = halts.length < this.#halts.length;
-    if (hasEnded && halts.length === 0) log.info(this.#name, 'the rollout is no longer halted');
-    this.#halts = halts;
-    if (hasEnded) this.#dispatch({ kind: 'unhalted' }, false);
-    this.#publish();
   }
 
   #recordBlockage(blockage: Blockage | undefined): void {
@@ -414,20 +399,10 @@ export class Rollout<T> {
   }
 
   #publish(): void {
+    if (this.#stop.signal.aborted) return;
     const { policy, onChange } = this.#options;
-    this.#membership.update(
-      toMemberStatus(this.state, { halts: this.#halts }, policy, this.#blockage),
-      this.#visibility,
-    );
+    this.#membership.update(toMemberStatus(this.state, policy, this.#blockage), this.#visibility);
     onChange?.();
-  }
-
-  /** Resolves with false if the store does not respond, because a failure long after a rollout must not undo it. */
-  async #isRollingOut(): Promise<boolean> {
-    const { phase, target } = this.state;
-    if (phase.kind !== 'probation' || target.change === undefined) return false;
-    const read = this.#store.isRollingOut(target.change, { timeoutMs: CALL_TIMEOUT_MS });
-    return read.catch(() => false);
   }
 
   #warn(error: unknown): void {
@@ -435,22 +410,22 @@ export class Rollout<T> {
     if (isTransient(error)) return;
     const reason = toErrorMessage(error);
     const message = isDenial(error)
-      ? `restarting without coordination; the user needs readwrite permission on ${formatGroupPrefix(this.#name)}`
+      ? `restarting without coordination; the user needs readwrite permission on ${formatGroupPrefix(this.#name)}, which the application preset grants`
       : 'cannot coordinate restarts; keeping the current values and retrying';
     if (message !== this.#lastWarning) this.#options.log.warn({ reason }, message);
     this.#lastWarning = message;
   }
 
-  async #leave(): Promise<void> {
+  async #leave(isStopped: boolean): Promise<void> {
     this.#stop.abort();
     this.#wakeController.abort();
     clearTimeout(this.#timer);
     this.#tracker.close();
     await this.#runLoop;
     if (this.#runLoop === undefined) return;
-    const left = this.#coordinator.leave({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => {
+    const left = this.#coordinator.leave(isStopped, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {
       // The leases will expire on their own.
     });
-    await Promise.all([left, this.#membership.close()]);
+    await Promise.all([left, withTimeout(left, CALL_TIMEOUT_MS / 4).then(() => this.#membership.close())]);
   }
 }

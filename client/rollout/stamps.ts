@@ -1,8 +1,8 @@
 /** Reads the stamps that identify a configuration state; see model/rollouts/change.ts. */
 import { hasCode } from '../../core/errors.ts';
 import { SortOrder, SortTarget } from '../../core/wire/messages.ts';
-import type { RolloutChange, Stamp, Stamps } from '../../model/rollouts/change.ts';
-import { hasNewerValues, type RangeSource } from '../../model/rollouts/ended-halts.ts';
+import { matchesStamps, type Stamp, type Stamps } from '../../model/rollouts/change.ts';
+import type { RangeSource } from '../../model/rollouts/ended-halts.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { splitIntoBatches } from '../kv/batches.ts';
 import { filterReadable, isDenial } from '../kv/denial.ts';
@@ -69,5 +69,7 @@ export function createRangeSource(client: Client, options: CallOptions): RangeSo
   };
 }
 
-export const isSuperseded = (client: Client, change: RolloutChange, options: CallOptions): Promise<boolean> =>
-  hasNewerValues(createRangeSource(client, options), change);
+/** Whether no key in the ranges has been written since. */
+export async function areStampsCurrent(client: Client, stamps: Stamps, options: CallOptions): Promise<boolean> {
+  return matchesStamps(stamps, await readStamps(client, Object.keys(stamps), 0, options));
+}

@@ -9,11 +9,13 @@ export const TURN_TTL_SECONDS = 15;
 
 export class TurnLease {
   readonly #client: EtcdClient;
+  readonly #ttlSeconds: number;
   readonly #onLost: () => void;
   #lease: KeptLease | undefined;
 
-  constructor(client: EtcdClient, onLost: () => void) {
+  constructor(client: EtcdClient, ttlSeconds: number, onLost: () => void) {
     this.#client = client;
+    this.#ttlSeconds = ttlSeconds;
     this.#onLost = onLost;
   }
 
@@ -21,10 +23,14 @@ export class TurnLease {
     return this.#lease !== undefined;
   }
 
+  get isHeld(): boolean {
+    return this.#lease?.lost.aborted === false;
+  }
+
   /** Replaces a lease that may have expired. */
   async acquire(options: CallOptions): Promise<KeptLease> {
     if (this.#lease !== undefined && !this.#lease.lost.aborted) return this.#lease;
-    this.#lease = await this.#client.keepLease(TURN_TTL_SECONDS, options);
+    this.#lease = await this.#client.keepLease(this.#ttlSeconds, options);
     this.#lease.lost.addEventListener('abort', this.#onLost, { once: true });
     return this.#lease;
   }

@@ -1,5 +1,5 @@
-/** Alternatives to the latest render for a resource with `max_parallel`: the files on disk and the group's baseline. */
-import type { BaselineValues } from '../../client/rollout/baseline.ts';
+/** Alternatives to the latest render for a resource with `max_parallel`: the files on disk and those of another version. */
+import type { VersionValues } from '../../client/rollout/version-values.ts';
 import { byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
 import { decodeValue } from '../../lib/text/byte-text.ts';
 import type { KeySource } from '../keys/key-source.ts';
@@ -44,15 +44,15 @@ export async function readFiles(
   return { id: (isInSync ? '' : 'disk:') + identifyFiles(files), files, isReloadPending };
 }
 
-/** Renders the group's baseline with the templates of the last render. Resolves with undefined if that fails. */
-export async function renderBaseline(
+/** Renders a version's values with the templates of the last render. Resolves with undefined if that fails. */
+export async function renderVersion(
   units: readonly RenderUnit[],
   newest: Files,
-  baseline: BaselineValues,
+  { values, change }: VersionValues,
   settings: UnitSettings & { readonly mirror: KeySource },
 ): Promise<Files | undefined> {
   const stored = new KeyTree();
-  for (const [bytes, value] of baseline.values) {
+  for (const [bytes, value] of values) {
     const key = byteStringToUtf8(bytes);
     if (isCleanKey(key)) stored.set(key, decodeValue(fromByteString(value)));
   }
@@ -67,7 +67,7 @@ export async function renderBaseline(
       rendered = run.render(output.template!, tree);
     }
     if (rendered === undefined) return undefined;
-    files.push({ ...output, ...rendered, version: hashContent(rendered.content), revision: baseline.change.revision });
+    files.push({ ...output, ...rendered, version: hashContent(rendered.content), revision: change.revision });
   }
   return files;
 }

@@ -9,7 +9,8 @@ import { Rollout } from '../../client/rollout/rollout.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { runCommand } from '../../lib/process/command.ts';
-import { isStable } from '../../model/rollouts/instance.ts';
+import type { Version } from '../../model/rollouts/change.ts';
+import { hasTurn, isSteady } from '../../model/rollouts/instance.ts';
 import { PROBATION_MS } from '../../model/rollouts/policy.ts';
 import type { MemberState } from '../../model/rollouts/records.ts';
 import type { Failure } from '../events.ts';
@@ -18,13 +19,17 @@ import { inScope } from '../keys/scope.ts';
 import type { SetStatus } from '../reload/set-status.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { type Files, identifyFiles } from './output.ts';
-import { readFiles, renderBaseline } from './paced-files.ts';
+import { readFiles, renderVersion } from './paced-files.ts';
 import { listAlternatives, type RenderUnit } from './render-unit.ts';
+import { readOutputs, saveOutputs } from './saved-outputs.ts';
+import type { SavedRecords } from './saved-records.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 const PROBE_INTERVAL_MS = 2_000;
 /** Consecutive probe failures before the service is considered unhealthy. */
 const PROBE_FAILURE_THRESHOLD = 2;
+/** How long a service that was down keeps files that it cannot reload, because it may need them in order to start. */
+const START_GRACE_MS = 30_000;
 
 export interface RolloutStore {
   readonly client: EtcdClient;
@@ -39,8 +44,9 @@ export interface PacingSettings extends UnitSettings {
   onSettled(): void;
 }
 
-/** Callbacks provided by the resource's reload group. */
+/** Provided by the resource's reload group. */
 export interface PacingHost {
+  readonly records: SavedRecords;
   /** Called when the rollout has a new target. */
   onTarget(): void;
   /** Whether a reload or rollback of the service has been in progress since this time. */
@@ -69,25 +75,23 @@ export class Pacing {
   readonly #rollout: Rollout<Content>;
   readonly #closed = new AbortController();
   #latestOffer: Offer<Content> | undefined;
-  /** The files that were on disk at startup. A rollback restores them until the service has loaded a target. */
-  #initialFiles: Offer<Content> | undefined;
   #isStarted = false;
   #isFrozen = false;
-  /** ID of the admitted target. Cleared once it has been loaded or has failed. */
-  #admittedId: string | undefined;
+  /** When the target was first offered to the reload state machine. */
+  #admittedMs: number | undefined;
+  /** The ID of the files that were last admitted, or found on disk. */
+  #installedId: string | undefined;
   /** Why the latest values failed. The message can quote them, so rollout records include only the stage. */
   #failureCause: Failure | undefined;
-  /** Whether the admitted target stays even if its reload fails, so that the reload state machine keeps retrying it. */
-  #isFinalCure = false;
   /** Whether the service has loaded the admitted files. */
   #isLoaded = false;
   #unjudgedFailures = 0;
+  #savedKey: string | undefined;
   #probeLoop: Promise<void> | undefined;
   /** Whether the running probe loop has a result, and its last one was a success. */
   #isProbePassing = false;
   /** Whether a probe has started since the last success. */
   #isHealthInDoubt = false;
-  #probePassedMs = Number.NEGATIVE_INFINITY;
   /** When the rollout last asked whether the service is healthy. */
   #calledMs = Number.NEGATIVE_INFINITY;
 
@@ -109,8 +113,12 @@ export class Pacing {
       logName: `the renderer on ${node}`,
       confirmHealth: () => this.#isHealthCurrent(),
       isHealthInDoubt: () => this.#isHealthInDoubt,
-      onRestart: () => queueMicrotask(() => host.onTarget()),
+      onRestart: () => {
+        this.#admittedMs = undefined;
+        if (this.#isStarted) queueMicrotask(() => host.onTarget());
+      },
       onChange: () => {
+        this.#save();
         if (this.#isStarted) settings.onSettled();
       },
     });
@@ -126,7 +134,7 @@ export class Pacing {
 
   /** Whether the service has been healthy with its files for `min_healthy`. */
   get isStable(): boolean {
-    return this.#isStarted && isStable(this.#rollout.state);
+    return this.#isStarted && isSteady(this.#rollout.state);
   }
 
   /** Whether the files on disk are deliberately kept behind the last render. */
@@ -136,7 +144,7 @@ export class Pacing {
 
   /** Whether the service has yet to load the rollout's target. */
   get isTargetDue(): boolean {
-    return this.#isStarted && this.#rollout.state.startedMs === undefined;
+    return this.#isStarted && this.#rollout.state.startedMs === undefined && !this.#isWaitingToStart;
   }
 
   /** Whether the rollout has yet to decide if a failure calls for the previous files. */
@@ -144,20 +152,18 @@ export class Pacing {
     return this.#unjudgedFailures > 0;
   }
 
-  /** Whether this host's turn has failed, and the service is returning to its previous files. */
-  get isRecovering(): boolean {
-    return this.#isStarted && this.#rollout.state.phase.kind === 'recovering';
-  }
-
   /** Whether the service is still being verified against the files on disk. */
   get isVerifying(): boolean {
-    const kind = this.#isStarted ? this.#rollout.state.phase.kind : undefined;
-    return kind === 'restarting' || kind === 'curing';
+    return this.#isStarted && this.#rollout.state.phase.kind === 'trying';
   }
 
   /** Whether this host's turn has yet to confirm its files, or to restore the previous ones. */
   get isTurnUndecided(): boolean {
-    return this.isRecovering ? this.isTargetDue : this.#isStarted && this.#rollout.state.phase.kind === 'restarting';
+    return this.#isStarted && hasTurn(this.#rollout.state) && (this.isVerifying || this.isTargetDue);
+  }
+
+  get #isWaitingToStart(): boolean {
+    return this.#rollout.state.phase.kind === 'stopped';
   }
 
   /** Releases of the files on disk, while the service is using those files instead of the last render. */
@@ -216,11 +222,12 @@ export class Pacing {
 
   /** Returns the files that may be written now, if any. */
   admit(): Files | undefined {
-    if (!this.#isStarted) return undefined;
-    const { target, phase } = this.#rollout.state;
-    if (this.isTargetDue && this.#admittedId !== target.id) {
-      this.#admittedId = target.id;
-      this.#isFinalCure = phase.kind === 'curing' && phase.isFinal === true;
+    if (!this.#isStarted || this.#isWaitingToStart) return undefined;
+    const { target, trial } = this.#rollout.state;
+    if (this.isTargetDue && this.#admittedMs === undefined) {
+      this.#admittedMs = performance.now();
+      if (trial?.isRestart && target.id === this.#installedId) this.#units[0]!.file.mustReload = true;
+      this.#installedId = target.id;
     }
     // Outside a turn, only manually modified files are repaired.
     const isRepair = !this.isDeferring && this.#units.every(({ output }) => output !== undefined);
@@ -232,37 +239,34 @@ export class Pacing {
    * `hasReloaded` is false for a child that has started with unchanged files, and so without a probe.
    */
   handleProgress(status: SetStatus | undefined, crash: Failure | undefined, hasReloaded: boolean): void {
-    if (!this.#isStarted) return;
+    if (!this.#isStarted || this.#isWaitingToStart) return;
     const { isTargetDue } = this;
+    const failure = status?.kind === 'failed' ? status.failure : undefined;
     this.#isLoaded = status === undefined;
-    const hasFailed = status?.kind === 'failed' || (status?.kind === 'rolling-back' && status.isSoleSuspect);
-    if (isTargetDue) {
-      if (this.#admittedId !== this.#rollout.state.target.id || (status !== undefined && !hasFailed)) return;
-      this.#admittedId = undefined;
-      this.#rollout.noteStarted();
-      const isReload = hasFailed && status.failure.stage === 'reload';
-      if (hasFailed && !(isReload && this.#isFinalCure))
+    if (isTargetDue && (this.#admittedMs === undefined || (status !== undefined && failure === undefined))) return;
+    if (isTargetDue) this.#rollout.noteStarted();
+    if (failure !== undefined && (isTargetDue || this.isVerifying)) {
+      const wasDown = this.isVerifying && !this.#rollout.state.trial!.wasHealthy && crash === undefined;
+      const isEarly = performance.now() < this.#admittedMs! + START_GRACE_MS;
+      if (!wasDown || !isEarly || failure.stage !== 'reload')
         this.recordFailure(
-          STAGE_REASONS[status.failure.stage] ?? 'could not write its files',
-          status.failure,
-          isReload,
+          STAGE_REASONS[failure.stage] ?? 'could not write its files',
+          failure,
+          failure.stage !== 'reload',
         );
-      // The child can exit before its files are committed, and its next start may be a long backoff away.
-      else if (!hasFailed && crash !== undefined) this.recordFailure('exited', crash);
     }
-    if (status === undefined) this.#initialFiles = undefined;
-    else if (status.kind === 'failed' && status.isRolledBack && !this.isJudging) this.#handleRollback(status.failure);
+    // The child can exit before its files are committed, and its next start may be a long backoff away.
+    else if (isTargetDue && crash !== undefined) this.recordFailure('exited', crash);
     if (status === undefined && crash === undefined) this.#confirmHealth(isTargetDue && hasReloaded);
   }
 
-  recordFailure(reason: string, cause: Failure, isInconclusive = false): void {
+  recordFailure(reason: string, cause: Failure, isCrash = true): void {
     if (!this.#isStarted || this.#rollout.state.startedMs === undefined) return;
     if (!this.isDeferring) this.#failureCause = cause;
     this.#unjudgedFailures++;
-    void this.#rollout.noteExit({ reason, isClean: false, isInconclusive }).finally(() => {
+    void this.#rollout.noteExit({ reason, isClean: false }, isCrash).finally(() => {
       this.#unjudgedFailures--;
-      // If the child stops exiting, only a probe can tell whether it has recovered.
-      if (this.#rollout.state.failure?.retryMs !== undefined) this.#startProbing(false);
+      this.#startProbing(false);
     });
   }
 
@@ -271,39 +275,48 @@ export class Pacing {
     await Promise.all([this.#rollout.close(), this.#probeLoop]);
   }
 
-  /** The previous files work after all, so the next attempt needs a turn. */
-  #handleRollback(cause: Failure): void {
-    const { phase, target } = this.#rollout.state;
-    const initial = this.#initialFiles;
-    if (this.#isFinalCure && this.isVerifying) this.recordFailure(STAGE_REASONS.reload!, cause);
-    else if (phase.kind === 'running' && initial !== undefined && initial.id !== target.id)
-      this.#rollout.noteRestored(initial, STAGE_REASONS.reload!);
+  #save(): void {
+    const { outlook } = this.#rollout.state;
+    if (outlook === undefined) return;
+    const key = [outlook.stable?.id, outlook.stableValues?.id, outlook.candidate?.id, outlook.newestId].join();
+    if (key !== this.#savedKey) saveOutputs(this.#host.records, this.#resource.templates[0]!.dest, outlook);
+    this.#savedKey = key;
   }
 
   async #start(newest: Offer<Content>): Promise<void> {
+    const toOffer = (id: string, files: Files, releases = {}): Offer<Content> => ({
+      id,
+      payload: { files, releases },
+      origin: undefined,
+    });
     const onDisk = await readFiles(this.#units, newest.payload.files, this.#settings).catch(() => undefined);
-    const existing = onDisk && { id: onDisk.id, payload: { files: onDisk.files, releases: {} }, origin: undefined };
+    const saved = await readOutputs(this.#host.records, this.#resource.templates[0]!.dest, newest.payload.files);
+    const kept = onDisk && toOffer(onDisk.id, onDisk.files);
     const isRunning = onDisk !== undefined && !onDisk.isReloadPending && this.#host.isServiceStarted();
+    const recallStable = (version: Version, hasCandidate: boolean): Offer<Content> | undefined => {
+      const { id, files } = (saved.stable?.version === version.id && saved.stable) || {};
+      if (id === newest.id) return newest;
+      if (files !== undefined) return toOffer(id!, files, version.releases);
+      // The files on disk are all that is left of the templates and the other backends.
+      const isKept = id === undefined ? !hasCandidate || version.local !== newest.origin?.local : id === kept?.id;
+      return isKept && kept
+        ? toOffer(kept.id, kept.payload.files, id === undefined ? {} : version.releases)
+        : undefined;
+    };
+    this.#installedId = kept?.id;
     await this.#rollout.start(newest, {
-      running: isRunning ? existing : undefined,
-      loadFallback: async (baseline) => {
-        const latest = this.#isStarted ? this.#latestOffer! : newest;
-        const files = baseline && (await renderBaseline(this.#units, latest.payload.files, baseline, this.#settings));
-        const rendered = files && {
-          id: identifyFiles(files),
-          payload: { files, releases: baseline.change.releases },
-          origin: undefined,
-        };
-        // Only the files on disk can predate a template edit.
-        const isBaseline = baseline?.change.local === latest.origin?.local;
-        const candidates = isBaseline ? [rendered && { ...rendered, isBaseline }, existing] : [existing, rendered];
-        return candidates.find((candidate) => candidate !== undefined && candidate.id !== latest.id);
+      kept,
+      isRunning,
+      substitute: kept,
+      recallStable,
+      recallCandidateId: ({ id }) => (saved.candidate?.version === id ? saved.candidate.id : undefined),
+      interpret: async (stored) => {
+        const files = await renderVersion(this.#units, this.#latestOffer!.payload.files, stored, this.#settings);
+        return files && toOffer(identifyFiles(files), files, stored.change.releases);
       },
     });
     this.#isStarted = true;
-    this.#initialFiles = existing;
     if (!isRunning) return;
-    this.#rollout.noteStarted();
     this.#confirmHealth(false);
     if (this.isDeferring)
       this.#log.info({ resource: this.#resource.file }, "the files will be updated in this host's turn");
@@ -333,7 +346,7 @@ export class Pacing {
     this.#probeLoop = this.#probe(isProbed).finally(() => (this.#probeLoop = undefined));
   }
 
-  /** Repeats `probe_cmd` until the service is stable and out of probation, and no rollout depends on it. */
+  /** Repeats `probe_cmd` until the service is steady and out of probation, and no rollout depends on it. */
   async #probe(isProbed: boolean): Promise<void> {
     const { probeCommand, probeTimeoutMs } = this.#resource.reload;
     const { signal } = this.#closed;
@@ -342,23 +355,22 @@ export class Pacing {
       const { state } = this.#rollout;
       const { startedMs } = state;
       if (startedMs === undefined) continue;
-      if (isStable(state) && performance.now() - startedMs >= PROBATION_MS && !this.#needsProbe()) return;
+      const isOnProbation = state.trial?.wasHealthy || performance.now() - startedMs < PROBATION_MS;
+      if (isSteady(state) && !isOnProbation && !this.#needsProbe()) return;
       const probedMs = performance.now();
       this.#isHealthInDoubt = true;
       const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
       // The service may be healthy with its previous files, and the next retry reloads it.
-      if (ok && this.#isFinalCure && !this.#isLoaded) continue;
+      if (ok && this.isVerifying && !this.#isLoaded) continue;
       this.#isProbePassing = ok;
       this.#isHealthInDoubt = !ok;
-      if (ok) this.#probePassedMs = probedMs;
       // Another resource's reload can explain the failure.
       if (!ok && this.#host.hasReloadedSince(probedMs)) continue;
       failures = ok ? 0 : failures + 1;
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
       if (!ok && !this.isDeferring) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };
-      this.#rollout.noteHealth(ok, this.#probePassedMs);
-      if (!ok) this.#rollout.noteExpired();
+      this.#rollout.noteHealth(ok);
     }
   }
 }

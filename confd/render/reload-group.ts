@@ -123,6 +123,7 @@ export class ReloadGroup {
 
   add(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates): ResourceSet {
     const member: ResourceSet = new ResourceSet(resource, templates, accepted, this.#settings, {
+      records: accepted.records,
       onTarget: () => this.#offer([member]),
       hasReloadedSince: (sinceMs) => this.#driver.hasReloadedSince(sinceMs),
       isServiceStarted: () => this.#service?.isStarted ?? true,

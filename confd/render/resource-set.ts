@@ -363,8 +363,8 @@ export class ResourceSet {
   #createOffer(files: FileSet, candidates: readonly Candidate[] | undefined): SetOffer {
     const { reload, checkCommand } = this.resource;
     const options = {
-      // A turn always needs a rollback, but after a failed one, the files that the service last loaded can be the bad ones.
-      rollback: files.hasWorkingState && (this.pacing === undefined ? reload.rollback : !this.pacing.isRecovering),
+      // A rollout alone decides which files are installed.
+      rollback: files.hasWorkingState && this.pacing === undefined && reload.rollback,
       checksInPlace: checkCommand !== undefined,
       minReloadIntervalMs: this.#settings.isOneTime ? 0 : reload.minIntervalMs,
     };

@@ -7,7 +7,7 @@ import { replaceStateFile } from '../../lib/files/replace-file.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { parseObjectOrEmpty } from '../../model/json.ts';
 
-const KINDS = ['template', 'typo', 'time'] as const;
+const KINDS = ['template', 'typo', 'time', 'rollout'] as const;
 /** A `resources` record belongs to a conf.d directory instead of a target. */
 type RecordKind = (typeof KINDS)[number] | 'resources';
 

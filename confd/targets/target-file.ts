@@ -130,6 +130,8 @@ export class TargetFile {
   #wasPending = false;
   #rejections: Rejections = {};
   #isCorrected = false;
+  /** Makes the service load the next staged version even if the target is unchanged. */
+  mustReload = false;
   /** The mode and owner that the target kept despite an attempt to change them. Rewriting it would not help. */
   #unchangeableAttributes: FileAttributes | undefined;
   /**
@@ -174,6 +176,8 @@ export class TargetFile {
       await this.#settings.staleStages.remove(place.dest, Date.now());
       this.#hasRemovedStaleFiles = true;
     }
+    if (this.mustReload) await createMarker(place.dest, 'pending');
+    this.mustReload = false;
     const [current, hadPrevious] = await Promise.all([this.#inspect(place, content), hasPreviousVersion(place.dest)]);
     const shown = { before: this.#redactContent(current, wanted), after: sealed ?? content };
     this.#history.recordComparison({ ...current, content: shown.before });

@@ -86,6 +86,7 @@ function describeUnavailable({ instance, cause }: Shortage['unavailable'][number
     ['starting', t('starting')],
     ['unhealthy', t('unhealthy')],
     ['unresponsive', t('unresponsive')],
+    ['vanished', t('vanished')],
   ]);
   return `${instance} (${labels.get(cause) ?? cause})`;
 }
@@ -100,6 +101,7 @@ const suggestUndo = (causes: readonly Cause[]): string[] =>
 
 function suggestStep(cause: Cause): string {
   if (cause.kind === 'templates') return t('To undo the change, restore the previous templates.');
+  if (cause.kind === 'restart') return t('To undo the change, restore the previous program or its files.');
   const prefix = escapeInvisible(cause.prefix);
   if (cause.kind === 'keys') return t('To undo the change, restore the previous values of {prefix}.', { prefix });
   const values = { prefix, n: cause.release };

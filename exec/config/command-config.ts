@@ -1,5 +1,6 @@
 /** A `client.config` variant for wrapped commands. Its value is the command's environment. */
 import { Config, type ConfigOptions, type Evaluation } from '../../client/config/config.ts';
+import type { FallbackRelease } from '../../client/config/release-subscription.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { Snapshot } from '../../client/live/snapshot-file.ts';
 import { isPermanent, isTransient } from '../../core/errors.ts';
@@ -37,7 +38,6 @@ export class CommandConfig extends Config<Environment> {
   /** Called after the first failure that `start` retries. */
   onWaiting: (reason: Error) => void = () => {};
   readonly #isSubscriber: boolean;
-  #isRejectingDrift = false;
   #isPatient = false;
   #lastStartError: Error | undefined;
 
@@ -74,8 +74,11 @@ export class CommandConfig extends Config<Environment> {
   }
 
   override rejectDrift(reason: Error): Promise<boolean> {
-    this.#isRejectingDrift = true;
-    return super.rejectDrift(reason).finally(() => (this.#isRejectingDrift = false));
+    return super.rejectDrift(reason);
+  }
+
+  override loadStableReleases(): Promise<FallbackRelease | undefined> {
+    return super.loadStableReleases();
   }
 
   override reportOutcome(prefix: string, outcome: Outcome): void {
@@ -123,8 +126,7 @@ export class CommandConfig extends Config<Environment> {
   }
 
   protected override isWorthSaving(): boolean {
-    // When rejecting drift, the stable release must replace the keys that the command failed to start with.
-    return !this.settings.isPaced || this.#isRejectingDrift;
+    return !this.settings.isPaced;
   }
 
   protected override noteEvaluation(evaluation: Evaluation): void {

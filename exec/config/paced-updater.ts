@@ -6,15 +6,15 @@ import { createHash } from 'node:crypto';
 import { toDirectoryPrefix } from '../../client/config/config.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Snapshot } from '../../client/live/snapshot-file.ts';
-import type { BaselineValues } from '../../client/rollout/baseline.ts';
-import type { FallbackOffer } from '../../client/rollout/initial-target.ts';
 import type { Offer } from '../../client/rollout/offer.ts';
 import { Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
+import type { VersionValues } from '../../client/rollout/version-values.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import { belongsToLayer } from '../../model/config/layers.ts';
-import { isCanaryTrack, matchesStamps } from '../../model/rollouts/change.ts';
+import { matchesStamps } from '../../model/rollouts/change.ts';
+import { hasTurn, runsCanary } from '../../model/rollouts/instance.ts';
 import type { CommandConfig } from './command-config.ts';
 import { type UpdateAction, Updater } from './updater.ts';
 
@@ -35,9 +35,12 @@ interface Configuration {
 export class PacedUpdater extends Updater {
   readonly #prefixes: readonly string[];
   readonly #rollout: Rollout<Configuration>;
-  #onRestart = (): void => {};
+  /** Resolves once the rollout has chosen the first values, or the wrapper is stopped. */
+  readonly #chosen = Promise.withResolvers<void>();
+  #onRestart: () => void = this.#chosen.resolve;
   #savedSnapshot: Snapshot | undefined;
   #rejectedValues: object | undefined;
+  #hasCrashed = false;
 
   constructor(client: EtcdClient, config: CommandConfig, { group, ...options }: PacingOptions) {
     super(config, options.log);
@@ -57,10 +60,10 @@ export class PacedUpdater extends Updater {
   }
 
   override get pendingAction(): UpdateAction | undefined {
-    const { startedMs, target, wanted } = this.#rollout.state;
+    const { startedMs, phase, trial } = this.#rollout.state;
     if (startedMs !== undefined) return undefined;
     // A signal cannot roll a failed command back to its previous environment.
-    return target.id === wanted.id ? (this.config.settings.onChange as UpdateAction) : 'restart';
+    return phase.kind === 'trying' && !trial?.isRestart ? (this.config.settings.onChange as UpdateAction) : 'restart';
   }
 
   override async start(onChange: () => void): Promise<void> {
@@ -70,9 +73,12 @@ export class PacedUpdater extends Updater {
       if (config.evaluation?.isCurrent) this.#rollout.offer(this.#buildLatestOffer());
       this.report();
     };
-    await this.#rollout.start(this.#buildLatestOffer(), { loadFallback: (baseline) => this.#loadFallback(baseline) });
+    const substitute = await this.#interpret(await config.readSnapshot());
+    const kept = substitute ?? (await this.#loadRelease());
+    const interpret = (stored: VersionValues) => this.#interpret(this.#toSnapshot(stored), stored.change.releases);
+    await this.#rollout.start(this.#buildLatestOffer(), { kept, substitute, interpret });
+    await this.#chosen.promise;
     this.#onRestart = onChange;
-    await this.#save();
   }
 
   override onStarted(): void {
@@ -95,39 +101,38 @@ export class PacedUpdater extends Updater {
     this.#rollout.noteHealth(isHealthy);
   }
 
-  override async recover(status: number, isFirst: boolean): Promise<boolean> {
+  override async recover(status: number): Promise<boolean> {
     // A server may exit cleanly in response to the change signal.
     if (!this.runs(this.environment)) return status !== 0 || this.config.settings.onChange !== 'restart';
-    const hasCompletedTurn = this.#rollout.state.phase.kind === 'probation';
-    if (await this.#rollout.noteExit({ reason: `exited with status ${status}`, isClean: status === 0 })) return true;
-    if (status === 0 && hasCompletedTurn) return false;
-    if (!this.runs(this.config.value) || !(await super.recover(status, isFirst))) return false;
-    this.#rollout.force(this.#buildLatestOffer());
-    return true;
+    const isRestarted = await this.#rollout.noteExit({ reason: `exited with status ${status}`, isClean: status === 0 });
+    this.#hasCrashed = !isRestarted && status !== 0;
+    return isRestarted;
   }
 
   override stop(): void {
     super.stop();
+    this.#chosen.resolve();
     void this.#rollout.close();
   }
 
   override async close(): Promise<void> {
-    await Promise.all([super.close(), this.#rollout.close()]);
+    await Promise.all([super.close(), this.#rollout.close(!this.#hasCrashed)]);
   }
 
   protected override report(): void {
     if (this.applied === undefined) return;
     const { config } = this;
-    const { target, failure, phase, health } = this.#rollout.state;
+    const { target, failure, phase, health, trial } = this.#rollout.state;
     const isServing = this.isServing(target.payload.environment);
+    const released = Object.keys(config.evaluation?.releases ?? {});
     if (failure === undefined && (!isServing || this.runs(config.value))) {
       if (isServing) config.evaluation?.report();
-      // An instance that stays unhealthy keeps the new values, so it is no longer running its previous release either.
-      else if (phase.kind === 'curing')
-        for (const prefix of this.#prefixes) config.reportOutcome(prefix, { runs: 0, rejection: undefined });
+      // An instance that was not healthy is not serving its previous release either.
+      else if (phase.kind === 'trying' && !trial?.wasHealthy)
+        for (const prefix of released) config.reportOutcome(prefix, { runs: 0, rejection: undefined });
       return;
     }
-    for (const prefix of this.#prefixes) {
+    for (const prefix of released) {
       const release = failure?.values.payload.releases[prefix];
       const isRejected = failure !== undefined && release !== undefined && this.#isChanged(prefix);
       const rejection = isRejected ? { release, why: `the command ${failure.reason}` } : undefined;
@@ -138,27 +143,34 @@ export class PacedUpdater extends Updater {
     if (config.evaluation?.isCurrent === false) config.evaluation.report();
   }
 
-  /** Whether the failed values differ from the previous ones under `prefix`. */
+  /** Whether the failed values differ from the previous ones in a layer that the release on `prefix` covers. */
   #isChanged(prefix: string): boolean {
-    const { values, previous } = this.#rollout.state.failure!;
-    const [before, after] = [previous.change?.stamps[prefix], values.change?.stamps ?? {}];
-    const isSameRelease = values.payload.releases[prefix] === previous.payload.releases[prefix];
-    return !isSameRelease || before === undefined || !matchesStamps({ [prefix]: before }, after);
+    const { failure, outlook } = this.#rollout.state;
+    const [values, previous] = [failure!.values, failure!.trial.previous ?? outlook?.stableValues];
+    const differs = (layer: string): boolean => {
+      const before = previous?.change?.stamps[layer];
+      return before === undefined || !matchesStamps({ [layer]: before }, values.change?.stamps ?? {});
+    };
+    const isSameRelease = values.payload.releases[prefix] === previous?.payload.releases[prefix];
+    return !isSameRelease || this.#prefixes.some((layer) => layer.startsWith(prefix) && differs(layer));
   }
 
   #handleRolloutChange(): void {
-    const { phase, health, failure, wanted } = this.#rollout.state;
+    const { failure, wanted, target } = this.#rollout.state;
     this.report();
-    if (health.kind === 'healthy' && phase.kind !== 'restarting' && phase.kind !== 'curing') void this.#save();
+    void this.#save();
     if (failure === undefined || failure.values === this.#rejectedValues || failure.values.id !== wanted.id) return;
+    if (!runsCanary(failure.values) || failure.values.id === target.id) return;
     this.#rejectedValues = failure.values;
     // As when there is no rollout, an instance never retries a canary that failed on it.
-    if (isCanaryTrack(failure.values.change?.track ?? '') && failure.values.id !== this.#rollout.state.target.id)
-      void this.config.rejectCanaries(new Error(`the command ${failure.reason}`));
+    void this.config.rejectCanaries(new Error(`the command ${failure.reason}`));
   }
 
+  /** The snapshot holds `stable`, or in a first deployment, the last values with which the command was healthy. */
   async #save(): Promise<void> {
-    const { keys } = this.#rollout.target;
+    const { outlook, health, target } = this.#rollout.state;
+    const isFirst = outlook?.stable === undefined && health.kind === 'healthy' && !hasTurn(this.#rollout.state);
+    const keys = (isFirst ? target : outlook?.stableValues)?.payload.keys;
     if (keys === undefined || keys === this.#savedSnapshot) return;
     this.#savedSnapshot = keys;
     await this.config.saveSnapshot(keys).catch((error: unknown) => {
@@ -174,16 +186,19 @@ export class PacedUpdater extends Updater {
     return { ...offer, origin: { revision: keys.revision, canaries, releases } };
   }
 
-  async #loadFallback(baseline: BaselineValues | undefined): Promise<FallbackOffer<Configuration> | undefined> {
-    const interpret = async (keys: Snapshot | undefined, releases = {}): Promise<Offer<Configuration> | undefined> => {
-      const environment = keys && (await this.config.toEnvironment(keys).catch(() => undefined));
-      return environment && toOffer({ environment, releases, keys });
-    };
-    const loaded = baseline && (await interpret(this.#toSnapshot(baseline), baseline.change.releases));
-    return loaded ? { ...loaded, isBaseline: true } : interpret(await this.config.readSnapshot());
+  async #interpret(keys: Snapshot | undefined, releases = {}): Promise<Offer<Configuration> | undefined> {
+    const environment = keys && (await this.config.toEnvironment(keys).catch(() => undefined));
+    return environment && toOffer({ environment, releases, keys });
   }
 
-  #toSnapshot({ change, values }: BaselineValues): Snapshot {
+  /** Resolves with undefined unless the keys or a canary differ from the stable releases. */
+  async #loadRelease(): Promise<Offer<Configuration> | undefined> {
+    const stable = await this.config.loadStableReleases().catch(() => undefined);
+    const offer = stable && (await this.#interpret(stable.state, Object.fromEntries(stable.runs)));
+    return offer?.id === this.#buildLatestOffer().id ? undefined : offer;
+  }
+
+  #toSnapshot({ change, values }: VersionValues): Snapshot {
     const pairs = Array.from(values, ([key, value]) => [byteStringToUtf8(key), byteStringToUtf8(value)] as const);
     const layers = this.#prefixes.map((prefix) => {
       const layerPairs = pairs.filter(([key]) => key.startsWith(prefix) && belongsToLayer(key, prefix, this.#prefixes));

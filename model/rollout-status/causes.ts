@@ -10,10 +10,14 @@ export type Cause =
   | { readonly kind: 'canary' | 'drift'; readonly prefix: string; readonly release: number }
   /** Keys without releases. */
   | { readonly kind: 'keys'; readonly prefix: string }
-  | { readonly kind: 'templates' };
+  | { readonly kind: 'templates' }
+  /** An operator has asked for a restart. */
+  | { readonly kind: 'restart' };
+
+type FailedChange = Pick<Turn, 'previous' | 'isRestart'> & { readonly change: RolloutChange };
 
 /** If the previous values are unknown, blames the range that has changed last. */
-export function listCauses({ change, previous }: Pick<Turn, 'change' | 'previous'>): Cause[] {
+export function listCauses({ change, previous, isRestart }: FailedChange): Cause[] {
   const canaries = Object.entries(change.releases)
     .filter(
       ([prefix, release]) =>
@@ -23,7 +27,7 @@ export function listCauses({ change, previous }: Pick<Turn, 'change' | 'previous
   const stamps = Object.entries(change.stamps);
   const changed =
     previous === undefined
-      ? stamps.sort(([, [a]], [, [b]]) => b - a).slice(0, canaries.length > 0 ? 0 : 1)
+      ? stamps.sort(([, [a]], [, [b]]) => b - a).slice(0, canaries.length > 0 || isRestart ? 0 : 1)
       : stamps.filter(([range, stamp]) => !matchesStamps({ [range]: stamp }, previous.stamps));
   const canaryKeys = Object.keys(change.releases).map(formatCanaryKey);
   const causes = [
@@ -32,6 +36,7 @@ export function listCauses({ change, previous }: Pick<Turn, 'change' | 'previous
       .flatMap(([range]) => (canaryKeys.includes(range) ? [] : explainRange(range, change, previous)))
       .filter((cause) => !canaries.some((canary) => getPrefix(canary) === getPrefix(cause))),
     ...(previous !== undefined && change.local !== previous.local ? [{ kind: 'templates' } as const] : []),
+    ...(isRestart ? [{ kind: 'restart' } as const] : []),
   ];
   return [...new Map(causes.map((cause) => [JSON.stringify(cause), cause])).values()];
 }

@@ -91,7 +91,10 @@ export function listRows(target: Target, { subscribers, groups }: Reports): Row[
       // The instance that has caused a halt can still run a canary.
       if (halts.has(name) && state === 'halted') return 'halted';
       if (crashes.has(name)) return 'crashing';
-      return classifyMember(target, recordsByProcess.get(processKey) ?? [member], byName.get(name), busy.has(name));
+      const records = recordsByProcess.get(processKey) ?? [member];
+      const cause = classifyMember(target, records, byName.get(name), busy.has(name));
+      const awaitsRestart = member.restart !== undefined && member.restart !== (group.restart ?? member.restart);
+      return awaitsRestart && isFinished(createRow(name, cause)) ? 'behind' : cause;
     };
     return [
       ...group.members.map((member) => ({

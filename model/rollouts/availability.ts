@@ -6,8 +6,7 @@
  */
 import { InvalidRecord } from '../invalid-record.ts';
 import { parseOverride } from '../services/override.ts';
-import { isSameChange, matchesStamps, type RolloutChange } from './change.ts';
-import { hasTurn, type InstanceRolloutState, isStable, type ValueSet } from './instance.ts';
+import { hasTurn, type InstanceRolloutState, isSteady, type ValueSet } from './instance.ts';
 import type { RolloutPolicy } from './policy.ts';
 import { type Availability, type RolloutMember, type Shortage, UNAVAILABLE_LISTED_MAX } from './records.ts';
 
@@ -17,22 +16,19 @@ export const ANSWER_MS = 5_000;
 const SPARE_CALLS = 2;
 
 export function toAvailability(state: InstanceRolloutState<ValueSet>): Availability {
-  if (hasTurn(state) || state.phase.kind === 'curing') return 'restarting';
+  if (hasTurn(state)) return 'restarting';
   if (state.health.kind === 'unhealthy') return 'unhealthy';
-  if (!isStable(state)) return 'starting';
+  if (!isSteady(state)) return 'starting';
   return state.isDrained ? 'drained' : 'serving';
 }
 
-export const isWaived = (state: InstanceRolloutState<ValueSet>, waivers: readonly RolloutChange[]): boolean =>
-  waivers.some((change) => isSameChange(change, state.wanted.change));
-
-/** How many other instances must be serving before this one takes a turn. */
+/** How many other instances must be serving before this one takes a turn. `others` includes those that have vanished. */
 export function countRequired(
-  state: InstanceRolloutState<ValueSet>,
-  group: { readonly members: number; readonly waivers: readonly RolloutChange[] },
-  { minAvailable = Math.min(group.members, 1) }: RolloutPolicy,
+  { outlook, isDrained, health }: InstanceRolloutState<ValueSet>,
+  others: number,
+  { minAvailable = Math.min(others, 1) }: RolloutPolicy,
 ): number {
-  return isWaived(state, group.waivers) || state.isDrained || state.health.kind !== 'healthy' ? 0 : minAvailable;
+  return outlook?.isForced || isDrained || health.kind !== 'healthy' ? 0 : minAvailable;
 }
 
 /**
@@ -97,9 +93,7 @@ export function decideRollCall(peers: readonly Peer[], required: number, nowMs: 
 const findExpiry = (peers: readonly Peer[], nowMs: number): number =>
   Math.min(nowMs, ...peers.flatMap(({ call }) => call?.sentMs ?? [])) + ANSWER_MS;
 
-/** Whether a drained peer has yet to try `change`. */
-export const hasDrainedPeerBehind = (peers: readonly Peer[], change: RolloutChange): boolean =>
-  peers.some(
-    ({ member: { availability, state, stamps } }) =>
-      availability === 'drained' && (state === 'waiting' || !matchesStamps(stamps, change.stamps)),
-  );
+export function withVanished(shortage: Shortage, vanished: readonly string[]): Shortage {
+  const all = [...shortage.unavailable, ...vanished.map((instance) => ({ instance, cause: 'vanished' as const }))];
+  return { ...shortage, unavailable: all.slice(0, UNAVAILABLE_LISTED_MAX) };
+}

@@ -24,6 +24,14 @@ export interface RolloutChange {
   readonly local?: string | undefined;
 }
 
+/** What a group rolls out. Each instance computes its own output for it. */
+export interface Version extends RolloutChange {
+  /** Random, so that a restore cannot reuse it. */
+  readonly id: string;
+  /** Identifies the last restart that an operator had asked for. */
+  readonly restart?: string | undefined;
+}
+
 const CANARY_SUFFIX = '-canary';
 
 export function formatTrack(prefixes: readonly string[], isCanary: boolean): string {
@@ -31,6 +39,8 @@ export function formatTrack(prefixes: readonly string[], isCanary: boolean): str
 }
 
 export const isCanaryTrack = (track: string): boolean => track.endsWith(CANARY_SUFFIX);
+
+export const toBaseTrack = (track: string): string => track.replace(CANARY_SUFFIX, '');
 
 /** Whether `current` matches `stamps` on every range that they have in common. */
 export function matchesStamps(stamps: Stamps, current: Stamps): boolean {
@@ -42,6 +52,12 @@ export function isSameChange(a: RolloutChange | undefined, b: RolloutChange | un
   return a.track === b.track && a.local === b.local && matchesStamps(a.stamps, b.stamps);
 }
 
+/** A change that was stored without an ID is identified by its stamps. */
+export function isSameVersion(a: Version | undefined, b: Version | undefined): boolean {
+  if (a === undefined || b === undefined) return false;
+  return a.id === b.id || ([a, b].some(({ id, revision }) => id === String(revision)) && isSameChange(a, b));
+}
+
 /**
  * Whether a halt of `failed` also stops `change`. A halt stops the whole group, except for a later change to a range
  * that the failed instance does not read, such as a canary with the fix.
@@ -49,7 +65,7 @@ export function isSameChange(a: RolloutChange | undefined, b: RolloutChange | un
 export function isStoppedBy(change: RolloutChange, failed: RolloutChange): boolean {
   const isLater = ([range, [modRevision]]: [string, Stamp]): boolean =>
     !Object.hasOwn(failed.stamps, range) && modRevision > failed.revision;
-  return change.track === failed.track || !Object.entries(change.stamps).some(isLater);
+  return !Object.entries(change.stamps).some(isLater);
 }
 
 /** Whether anything other than the keys under `prefix` is known to differ between the two. */
@@ -68,10 +84,17 @@ const isStamp = (value: unknown): boolean => Array.isArray(value) && value.lengt
 export const isStamps = (value: unknown): value is Stamps =>
   isRecordOf(value, isStamp) && !Object.hasOwn(value as object, '');
 
-export function isChange(value: unknown): value is RolloutChange {
+function isChange(value: unknown): value is RolloutChange {
   if (!isObject(value)) return false;
   const { track, revision, stamps, releases, local } = value;
   return (
     isString(track) && isCount(revision) && isStamps(stamps) && isRecordOf(releases, isCount) && isOptionalString(local)
   );
+}
+
+/** Returns undefined for anything but a change. */
+export function toVersion(value: unknown): Version | undefined {
+  if (!isChange(value)) return undefined;
+  const { id, restart } = value as Partial<Record<keyof Version, unknown>>;
+  return { ...value, id: isString(id) ? id : String(value.revision), restart: isString(restart) ? restart : undefined };
 }

@@ -4,7 +4,7 @@
  */
 import { isObject, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { RELEASES_PREFIX } from '../releases/prefixes.ts';
-import { isChange, type RolloutChange } from './change.ts';
+import { toVersion, type Version } from './change.ts';
 
 export interface Pause {
   readonly prefix: string;
@@ -28,29 +28,38 @@ export const isPause = (value: unknown): value is Pause => isObject(value) && [v
 /** Exempts one change in one group from a rule. */
 export interface Waiver {
   readonly group: string;
-  readonly change: RolloutChange;
+  readonly change: Version;
 }
 
 export interface Resumption {
   /** The IDs of the halts that an operator has lifted. */
   readonly halts: readonly string[];
-  /** These changes roll out regardless of how many instances are serving. */
+  /** These changes roll out regardless of how many instances are serving, and unhealthy instances need no proof of them. */
   readonly waivers: readonly Waiver[];
   /** These changes roll out regardless of the load balancers' findings. */
   readonly accepted: readonly Waiver[];
+  /** Identifies the last restart that an operator has asked for. */
+  readonly restart?: string | undefined;
 }
 
 export const formatResumeKey = (prefix: string): string => `${RELEASES_PREFIX}${prefix}resume`;
 
-export const formatResumption = ({ halts, waivers, accepted }: Resumption): string =>
-  JSON.stringify({ halts, ...(waivers.length > 0 && { waivers }), ...(accepted.length > 0 && { accepted }) });
+export const formatResumption = ({ halts, waivers, accepted, restart }: Resumption): string =>
+  JSON.stringify({ halts, restart, ...(waivers.length > 0 && { waivers }), ...(accepted.length > 0 && { accepted }) });
 
 export function parseResumption(text: string): Resumption {
-  const { halts, waivers, accepted } = parseObjectOrEmpty(text);
-  return { halts: isStringList(halts) ? halts : [], waivers: toWaivers(waivers), accepted: toWaivers(accepted) };
+  const { halts, waivers, accepted, restart } = parseObjectOrEmpty(text);
+  return {
+    halts: isStringList(halts) ? halts : [],
+    waivers: toWaivers(waivers),
+    accepted: toWaivers(accepted),
+    restart: isString(restart) ? restart : undefined,
+  };
 }
 
-const toWaivers = (value: unknown): Waiver[] => (Array.isArray(value) ? value.filter(isWaiver) : []);
-
-const isWaiver = (value: unknown): value is Waiver =>
-  isObject(value) && isString(value.group) && isChange(value.change);
+function toWaivers(value: unknown): Waiver[] {
+  return (Array.isArray(value) ? value.filter(isObject) : []).flatMap(({ group, change: stored }) => {
+    const change = toVersion(stored);
+    return isString(group) && change !== undefined ? { group, change } : [];
+  });
+}

@@ -3,7 +3,7 @@ import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
 import { listEntries, type Store, type StoreEntry } from '../store.ts';
 import { matchesStamps, type RolloutChange, type Stamps } from './change.ts';
-import { formatResumeKey, parseResumption } from './controls.ts';
+import { formatResumeKey, parseResumption, type Resumption } from './controls.ts';
 import { type GroupProgress, summarizeRollouts, withoutResumedHalts } from './progress.ts';
 import type { Crash } from './records.ts';
 
@@ -23,14 +23,20 @@ export interface HaltSource extends RangeSource {
 export async function readRollouts(store: Store, source: HaltSource, prefix: ByteText): Promise<GroupProgress[]> {
   const groups: GroupProgress[] = [];
   for (const group of summarizeRollouts(await listEntries(store, SUBSCRIBERS_PREFIX + prefix)))
-    groups.push(await withoutEndedHalts(source, group));
+    groups.push({
+      ...(await withoutEndedHalts(source, group)),
+      restart: (await readResumption(source, group)).restart,
+    });
   return groups;
 }
+
+const readResumption = async (source: HaltSource, { prefix }: GroupProgress): Promise<Resumption> =>
+  parseResumption((await source.readValue(encodeUtf8(formatResumeKey(prefix)))) ?? '');
 
 /** Omits the halts that were resumed or whose values have been replaced, and the crashes that precede the last write. */
 export async function withoutEndedHalts(source: HaltSource, group: GroupProgress): Promise<GroupProgress> {
   if (group.halts.length + group.crashes.length === 0) return group;
-  const resumption = parseResumption((await source.readValue(encodeUtf8(formatResumeKey(group.prefix)))) ?? '');
+  const resumption = await readResumption(source, group);
   const halts = [];
   for (const halt of withoutResumedHalts(group, resumption.halts).halts) {
     if (halt.record === undefined || !(await hasNewerValues(source, halt.record.change))) halts.push(halt);
@@ -45,7 +51,7 @@ export async function withoutEndedHalts(source: HaltSource, group: GroupProgress
 }
 
 /** Rewriting the same values does not count, unless the history needed to compare them is gone. */
-export async function hasNewerValues(source: RangeSource, { stamps, revision }: RolloutChange): Promise<boolean> {
+async function hasNewerValues(source: RangeSource, { stamps, revision }: RolloutChange): Promise<boolean> {
   for (const [range, stamp] of Object.entries(await source.readStamps(Object.keys(stamps)))) {
     if (matchesStamps({ [range]: stamp }, stamps)) continue;
     const previous = await source.readRange(range, revision);

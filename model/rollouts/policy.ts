@@ -22,23 +22,27 @@ export const DEFAULT_POLICY: RolloutPolicy = {
   healthyDeadlineMs: 300_000,
 };
 
-/** A failure this soon after a start is blamed on the new values, even if the rollout has ended. */
+/** A failure this soon after the last restart is still blamed on the new values. */
 export const PROBATION_MS = 30_000;
 /** Replaces `minHealthyMs` in a quick turn. The built-in proxy templates use an instance again within this time. */
 export const QUICK_HEALTHY_MS = 3_000;
 /** A shorter failure of the health check may be a blip, and is no reason to restart. */
 export const SUSTAINED_MS = 10_000;
-/** Maximum time that serving instances yield to the others. */
-export const YIELD_MS = 30_000;
 /**
  * How long an instance may take to rewrite its expired records. etcd expires every lease when it resumes after a freeze,
  * before the instances can reconnect.
  */
 export const RECONNECT_GRACE_MS = 10_000;
 /** After a resume, the instance that failed lets the others join the queue first. */
-export const RETRY_DELAY_MS = 3_000;
-/** The minimum time that an application that exits with both its previous and the new values stays on the previous ones. */
-export const CURE_RETRY_MS = 30_000;
+export const RESUME_DELAY_MS = 3_000;
+/** How long a member that has vanished still counts. */
+export const VANISHED_MS = 3 * 24 * 3_600_000;
+
+const RETRY_MIN_MS = 30_000;
+const RETRY_MAX_MS = 240_000;
+
+/** How long an instance that stays unhealthy waits before it tries a version again. */
+export const findRetryDelayMs = (failures: number): number => Math.min(RETRY_MIN_MS * 2 ** failures, RETRY_MAX_MS);
 
 /** A turn asks this many instances whether they are serving, in one transaction per 100. */
 export const MIN_AVAILABLE_MAX = 1_000;

@@ -2,7 +2,7 @@
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { StoreEntry } from '../store.ts';
-import type { RolloutChange } from './change.ts';
+import type { Version } from './change.ts';
 import {
   ABANDONED_REASON,
   type Crash,
@@ -15,6 +15,7 @@ import {
   parseProcessId,
   parseRecordKey,
   parseTurn,
+  parseVersions,
   type RolloutMember,
   type Shortage,
   type Turn,
@@ -39,7 +40,11 @@ export interface GroupProgress extends GroupName {
   readonly turns: number;
   readonly halts: readonly ReportedHalt[];
   /** The changes that wait until more instances are serving. Empty if the group belongs to another prefix. */
-  readonly blocked: readonly RolloutChange[];
+  readonly blocked: readonly Version[];
+  /** The candidates that no instance has passed with. Empty if the group belongs to another prefix. */
+  readonly unproven: readonly Version[];
+  /** The last restart that an operator has asked for. Set by `readRollouts`. */
+  readonly restart?: string | undefined;
   /** The instances that keep crashing outside a rollout. */
   readonly crashes: readonly Crash[];
   /** The instances that kept crashing before the last write. Set by `withoutEndedHalts`. */
@@ -50,7 +55,8 @@ interface GroupAccumulator extends GroupName {
   readonly members: Map<string, MemberRecord>;
   readonly records: MemberRecord[];
   readonly halts: ReportedHalt[];
-  readonly blocked: RolloutChange[];
+  readonly blocked: Version[];
+  readonly unproven: Version[];
   readonly crashes: Crash[];
   readonly turns: Map<string, ReportedHalt | undefined>;
   readonly alive: Set<string>;
@@ -73,6 +79,7 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       records: [],
       halts: [],
       blocked: [],
+      unproven: [],
       crashes: [],
       turns: new Map(),
       alive: new Set(),
@@ -102,13 +109,18 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       const turn = parseTurn(toText(value));
       findOrCreateGroup(recordKey).turns.set(
         name,
-        turn && { instance: turn.instance, reason: ABANDONED_REASON, revision, record: turn },
+        turn && !turn.wasUnhealthy
+          ? { instance: turn.instance, reason: ABANDONED_REASON, revision, record: turn }
+          : undefined,
       );
     } else if (section === 'halts') {
       const halt = parseHalt(toText(value));
       if (halt?.change.track !== name) continue;
-      const { id: _id, change: _change, previous: _previous, ...summary } = halt;
+      const { id: _id, change: _change, previous: _previous, isRestart: _isRestart, ...summary } = halt;
       findOrCreateGroup(recordKey).halts.push({ ...summary, revision, record: halt });
+    } else if (section === 'versions') {
+      const { candidate, isProven } = parseVersions(toText(value));
+      if (candidate !== undefined && !isProven) findOrCreateGroup(recordKey).unproven.push(candidate);
     } else if (section === 'blocked') {
       const turn = parseTurn(toText(value));
       if (turn !== undefined) findOrCreateGroup(recordKey).blocked.push(turn.change);
@@ -117,7 +129,12 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
       if (crash?.isRepeat) findOrCreateGroup(recordKey).crashes.push(crash);
     }
   }
-  return [...groups].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => toProgress(group));
+  // The versions outlive their group.
+  const isPresent = ({ records, halts, blocked, crashes, turns, alive }: GroupAccumulator): boolean =>
+    records.length + halts.length + blocked.length + crashes.length + turns.size + alive.size > 0;
+  return [...groups]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .flatMap(([, group]) => (isPresent(group) ? toProgress(group) : []));
 }
 
 function toProgress({
@@ -127,6 +144,7 @@ function toProgress({
   records,
   halts,
   blocked,
+  unproven,
   crashes,
   turns,
   alive,
@@ -142,6 +160,7 @@ function toProgress({
     turns: alive.size,
     halts: [...halts, ...abandoned, ...(copied === undefined ? [] : [{ ...copied, record: undefined }])],
     blocked,
+    unproven,
     crashes,
   };
 }
@@ -171,6 +190,12 @@ export const findBlockedMember = ({
   members,
 }: GroupProgress): (RolloutMember & { readonly shortage: Shortage }) | undefined =>
   members.find((member): member is MemberRecord & { shortage: Shortage } => member.shortage !== undefined);
+
+/** The versions that are held back for want of serving instances, or of a proof that instances which are down cannot give. */
+export function listForcible({ blocked, unproven, members }: GroupProgress): Version[] {
+  const isDown = ({ availability }: MemberRecord): boolean => availability !== 'serving' && availability !== 'drained';
+  return [...blocked, ...(members.some(isDown) ? unproven : [])];
+}
 
 /** Names the members that cannot see a pause of the prefix that the groups were read for. */
 export const listUnpausableNames = (groups: readonly GroupProgress[]): string[] => [

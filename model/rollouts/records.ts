@@ -7,7 +7,7 @@
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isString, parseObjectOrEmpty } from '../json.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
 import { decodeName } from '../renderer-report.ts';
-import { isChange, isStamps, type RolloutChange, type Stamps } from './change.ts';
+import { isStamps, type RolloutChange, type Stamps, toVersion, type Version } from './change.ts';
 import { isPause, type Pause } from './controls.ts';
 
 export interface GroupName {
@@ -34,12 +34,16 @@ export const SECTIONS = {
   blocked: 'blocked/',
   /** A {@link Crash} for each instance that has crashed recently. Its lease is never renewed. */
   crashes: 'crashes/',
-  /** A {@link Turn} for each restart in progress. */
+  /** A {@link Turn} for each restart in progress. It has a lease only if its loss must not halt the rollout. */
   turns: 'turns/held/',
   /** Leased: a marker for each turn in progress. A turn without one is abandoned. */
   alive: 'turns/alive/',
-  /** A {@link Baseline} for each track. */
-  baselines: 'state/baselines/',
+  /** One key, which each turn rewrites. */
+  lastTurn: 'last-turn/',
+  /** A {@link Seat} for each instance that has served. */
+  seats: 'seats/',
+  /** The {@link StoredVersions} of each track. */
+  versions: 'state/baselines/',
   /** A {@link Halt} for each halted track. */
   halts: 'state/halts/',
 } as const;
@@ -73,9 +77,14 @@ export interface Turn {
   /** Unique for each attempt. A halt that results from the turn inherits it. */
   readonly id: string;
   readonly instance: string;
-  readonly change: RolloutChange;
+  /** Has the stamps that the instance had read. */
+  readonly change: Version;
   /** The change that the instance ran previously. */
   readonly previous?: RolloutChange | undefined;
+  /** Set if an operator has asked for the restart. */
+  readonly isRestart?: boolean | undefined;
+  /** Set if the instance was not healthy before the turn. */
+  readonly wasUnhealthy?: boolean | undefined;
 }
 
 export interface Halt extends Turn {
@@ -89,7 +98,13 @@ export interface Halt extends Turn {
   readonly isFinding?: boolean | undefined;
 }
 
-export interface Crash extends Omit<Halt, 'previous' | 'pause' | 'isFinding'> {
+export interface StoredHalt extends Halt {
+  /** The revision at which the halt was written. */
+  readonly revision: number;
+}
+
+export interface Crash extends Pick<Halt, 'id' | 'instance' | 'reason' | 'log'> {
+  readonly change: RolloutChange;
   /** Whether the instance had already crashed with this change, or kept crashing before it. */
   readonly isRepeat: boolean;
   /** Unix time, by the instance's clock. */
@@ -100,11 +115,31 @@ interface Call {
   readonly isAnswered: boolean;
 }
 
-/** The latest values with which an instance on the track has been healthy. */
-export interface Baseline {
-  readonly change: RolloutChange;
-  /** Whether an instance has restarted with these values, which lets the other instances restart in parallel. */
-  readonly isTested: boolean;
+export interface StoredVersions {
+  /** Undefined in a first deployment. */
+  readonly stable: Version | undefined;
+  readonly candidate: Version | undefined;
+  /** Whether a serving instance has passed with the candidate since it was proposed or last halted. */
+  readonly isProven: boolean;
+}
+
+/** `stable` is stored as `change`. */
+type EncodedVersions = Omit<StoredVersions, 'stable'> & { readonly change: Version | undefined };
+
+/** One track's state. Its two keys are read and written together. */
+export interface GroupRecord extends StoredVersions {
+  readonly halt: Halt | undefined;
+}
+
+export const findNewest = (record: StoredVersions | undefined): Version | undefined =>
+  record?.candidate ?? record?.stable;
+
+/** Lets a group remember a member that has vanished. */
+export interface Seat {
+  /** Unix time, by the instance's clock. */
+  readonly seenMs: number;
+  /** Set if the member was stopped, so that it does not take another member's place when it is started again. */
+  readonly hasLeft: boolean;
 }
 
 export const MEMBER_STATES = ['current', 'starting', 'waiting', 'restarting', 'halted', 'unhealthy'] as const;
@@ -117,7 +152,10 @@ export interface Shortage {
   readonly required: number;
   readonly serving: number;
   /** Lists at most {@link UNAVAILABLE_LISTED_MAX}. `unresponsive` means that a member has not answered its call. */
-  readonly unavailable: readonly { readonly instance: string; readonly cause: Availability | 'unresponsive' }[];
+  readonly unavailable: readonly {
+    readonly instance: string;
+    readonly cause: Availability | 'unresponsive' | 'vanished';
+  }[];
 }
 
 export const UNAVAILABLE_LISTED_MAX = 10;
@@ -150,13 +188,23 @@ export interface RolloutMember extends GroupName {
   readonly ignoresPause?: boolean | undefined;
   /** Set if the instance reads the load balancers' findings about it, so that they can halt a rollout. */
   readonly readsFindings?: boolean | undefined;
+  /** The last restart on request that the application has had, or empty. Undefined if the instance ignores such requests. */
+  readonly restart?: string | undefined;
 }
 
 export const ABANDONED_REASON = 'disappeared during its restart';
 /** Every halt needs a reason, although operators see the pause instead. */
 export const PAUSED_REASON = 'is held back by a pause';
 
-export function formatRecord(rollout: Turn | Halt | Crash | Call | Baseline | RolloutMember | undefined): string {
+export const toStoredVersions = ({ stable, candidate, isProven }: GroupRecord): EncodedVersions => ({
+  change: stable,
+  candidate,
+  isProven,
+});
+
+export function formatRecord(
+  rollout: Turn | Halt | Crash | Call | Seat | EncodedVersions | RolloutMember | undefined,
+): string {
   return JSON.stringify({ runs: 0, labels: {}, process: '', node: '', rollout });
 }
 
@@ -167,10 +215,17 @@ function parseFields(text: string): Readonly<Record<string, unknown>> {
 
 /** The parsers return undefined for an invalid record. */
 export function parseTurn(text: string): Turn | undefined {
-  const { id, instance, change, previous } = parseFields(text);
-  const isValid =
-    isString(id) && isString(instance) && isChange(change) && (previous === undefined || isChange(previous));
-  return isValid ? { id, instance, change, previous } : undefined;
+  const { id, instance, isRestart, wasUnhealthy, ...fields } = parseFields(text);
+  const [change, previous] = [toVersion(fields.change), toVersion(fields.previous)];
+  if (!isString(id) || !isString(instance) || change === undefined) return undefined;
+  return {
+    id,
+    instance,
+    change,
+    previous,
+    ...(isRestart === true && { isRestart }),
+    ...(wasUnhealthy === true && { wasUnhealthy }),
+  };
 }
 
 export function parseHalt(text: string): Halt | undefined {
@@ -192,9 +247,16 @@ export function parseCrash(text: string): Crash | undefined {
 
 export const parseCall = (text: string): Call => ({ isAnswered: parseFields(text).isAnswered === true });
 
-export function parseBaseline(text: string): Baseline | undefined {
-  const { change, isTested } = parseFields(text);
-  return isChange(change) ? { change, isTested: isTested === true } : undefined;
+export function parseVersions(text: string): StoredVersions {
+  const { change, candidate, isProven } = parseFields(text);
+  const version = toVersion(candidate);
+  return { stable: toVersion(change), candidate: version, isProven: isProven === true && version !== undefined };
+}
+
+/** A damaged seat has expired. */
+export function parseSeat(text: string): Seat {
+  const { seenMs, hasLeft } = parseFields(text);
+  return { seenMs: isCount(seenMs) ? seenMs : 0, hasLeft: hasLeft === true };
 }
 
 export function parseMember(text: string): RolloutMember | undefined {
@@ -206,7 +268,7 @@ export function parseMember(text: string): RolloutMember | undefined {
     isOneOf(state, MEMBER_STATES) &&
     isStamps(stamps) &&
     [release, runs].every(isCount) &&
-    [reason, check].every(isOptionalString) &&
+    [reason, check, fields.restart].every(isOptionalString) &&
     (halt === undefined || isHaltSummary(halt)) &&
     // A later version may add availabilities.
     isString(availability) &&

@@ -15,6 +15,7 @@ export const fleet: Readonly<Record<string, string>> = {
     '如需撤销变更，请中止 {prefix} 版本 {n} 的灰度。',
   'To undo the drift in {prefix}, roll back to release {n}.': '如需撤销 {prefix} 的配置漂移，请回滚至版本 {n}。',
   'To undo the change, restore the previous values of {prefix}.': '如需撤销变更，请恢复 {prefix} 之前的值。',
+  'To undo the change, restore the previous program or its files.': '如需撤销变更，请恢复之前的程序或其文件。',
   'To undo the change, restore the previous templates.': '如需撤销变更，请恢复之前的模板。',
   'To undo the change, roll it back.': '如需撤销变更，请回滚。',
   '{name} cannot restart, because too few other instances are serving (it needs {required} and has {serving}).':
@@ -26,6 +27,7 @@ export const fleet: Readonly<Record<string, string>> = {
   starting: '正在启动',
   unhealthy: '不健康',
   unresponsive: '无响应',
+  vanished: '已失联',
   '*The agent on {name} has a problem* with {subject}': '*{name} 上的 Agent 出现问题*：{subject}',
   '{n} seconds': '{n} 秒',
   '{n} minutes': '{n} 分钟',

@@ -1,13 +1,14 @@
-/** The `config pause` and `config resume` commands. */
+/** The `config pause`, `config resume` and `config restart` commands. */
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
-import { pauseRollouts, readPause, resumeRollouts } from '../../../model/rollouts/operations.ts';
+import { pauseRollouts, readPause, restartGroups, resumeRollouts } from '../../../model/rollouts/operations.ts';
 import {
   findBlockedMember,
   type GroupProgress,
   isRollingOut,
+  listForcible,
   listUnpacedSubscribers,
   type ReportedHalt,
 } from '../../../model/rollouts/progress.ts';
@@ -37,8 +38,15 @@ export function addPauseCommands(config: Command, context: Context): void {
   const command = allowBinaryArgs(config.command('resume [args...]'))
     .usage('<prefix> [options]')
     .description('Continues a paused or halted rollout; an instance that failed retries last')
-    .option('--force', 'also continue a blocked rollout, although too few instances are serving');
+    .option(
+      '--force',
+      'also restart although too few instances are serving, and let all unhealthy instances try the change at once',
+    );
   addWaitFlags(command).action((args: string[], flags: ResumeFlags) => resume(context, args, flags));
+  const restartCommand = allowBinaryArgs(config.command('restart [args...]'))
+    .usage('<prefix> [options]')
+    .description('Restarts the instances of a prefix in turn with the same values, for a new binary or certificate');
+  addWaitFlags(restartCommand).action((args: string[], flags: WaitFlags) => restart(context, args, flags));
 }
 
 async function parsePrefix(context: Context, command: string, args: readonly string[]): Promise<ByteString> {
@@ -102,13 +110,55 @@ async function resume(context: Context, args: readonly string[], flags: ResumeFl
   const isPaused = (await readPause(store, prefix)) !== undefined;
   const isLifted = ({ record, pause }: ReportedHalt): boolean =>
     pause === undefined ? record !== undefined : pause.prefix === byteStringToUtf8(prefix);
-  const resumed = groups.filter(({ halts, blocked }) => halts.some(isLifted) || (flags.force && blocked.length > 0));
+  const resumed = groups.filter(
+    (group) => group.halts.some(isLifted) || (flags.force && listForcible(group).length > 0),
+  );
   if (resumed.length === 0 && !isPaused) throw explainRefusal(prefix, groups);
   await resumeRollouts(store, prefix, { force: flags.force === true });
   const names = resumed.map(({ group }) => group);
   if (context.globals.format === 'json') context.print(JSON.stringify({ prefix: toJsonKey(prefix), resumed: names }));
   else if (names.length === 0) context.print(`${formatDisplayKey(prefix)} is no longer paused.`);
   else for (const group of names) context.print(`Resumed the rollout of ${sanitizeForTerminal(group)}.`);
+  await waitForRollout(context, prefix, flags);
+}
+
+async function restart(context: Context, args: readonly string[], flags: WaitFlags): Promise<void> {
+  const prefix = await parsePrefix(context, 'restart', args);
+  const [store, name] = [openStore(context), formatDisplayKey(prefix)];
+  const readers = await new ProgressReader(context.client, context.call).read(prefix);
+  const halted = readers.find(({ halts }) => halts.length > 0);
+  if (halted !== undefined || (await readPause(store, prefix)) !== undefined) {
+    const [halt] = halted?.halts ?? [];
+    const failure = new CommandError(`the rollouts of ${name} are ${halt && !halt.pause ? 'halted' : 'paused'}`);
+    const command = halted ? suggestResume(halted, halt) : formatConfigCommand('resume', byteStringToUtf8(prefix));
+    failure.hint = `first undo the change, or run ${command}`;
+    throw failure;
+  }
+  const groups = await restartGroups(store, prefix);
+  if (groups.length === 0) {
+    const failure = new CommandError(`no instance takes turns on ${name}`, Exit.INVALID_INPUT);
+    if (readers[0] !== undefined)
+      failure.hint = `a group belongs to its last prefix; run ${formatConfigCommand('restart', readers[0].prefix)}`;
+    throw failure;
+  }
+  const names = groups.map(({ group }) => group);
+  if (context.globals.format === 'json')
+    context.print(JSON.stringify({ prefix: toJsonKey(prefix), restarting: names }));
+  else
+    for (const group of names)
+      context.print(`Asked the instances of ${sanitizeForTerminal(group)} to restart in turn.`);
+  const subscribers = await readIfPermitted(
+    store,
+    openReader(context).readSubscribers(await openReader(context).readState(prefix)),
+  );
+  const skipped = [
+    ...groups.flatMap(({ members }) => members.flatMap((each) => (each.restart === undefined ? each.instance : []))),
+    ...listUnpacedSubscribers(subscribers ?? [], readers).map((each) => each.name),
+  ];
+  if (skipped.length > 0)
+    context.warn(
+      `Warning: these instances take no turns or need an upgrade, and do not restart:\n  ${formatNames(skipped)}`,
+    );
   await waitForRollout(context, prefix, flags);
 }
 

@@ -11,6 +11,7 @@ export const formatConfigCommand = (name: string, prefix: string): string =>
 
 export function describeCause(cause: Cause): string {
   if (cause.kind === 'templates') return 'a template edit';
+  if (cause.kind === 'restart') return 'a restart on request';
   const prefix = displayPrefix(cause.prefix);
   if (cause.kind === 'keys') return `a change under ${prefix}`;
   if (cause.kind === 'drift') return `a change under ${prefix} outside release ${cause.release}`;
@@ -27,6 +28,7 @@ export function suggestUndo(state: ReleaseState | undefined, causes: readonly Ca
 
 function suggestSteps(state: ReleaseState | undefined, cause: Cause): string[] {
   if (cause.kind === 'templates') return ['restore the previous templates'];
+  if (cause.kind === 'restart') return ['restore the previous program or its files'];
   const { prefix } = cause;
   if (cause.kind === 'keys') return [`restore the previous values of ${displayPrefix(prefix)}`];
   const [abort, rollback] = [formatConfigCommand('abort', prefix), formatConfigCommand('rollback', prefix)];

@@ -19,7 +19,7 @@ import { GROUP, type Instance, isGood, type Observer, PREFIX } from './instance.
 import type { Operator } from './operator.ts';
 
 const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
-const BASELINE_KEY = GROUP_PREFIX + SECTIONS.baselines + formatTrack([PREFIX], false);
+const BASELINE_KEY = GROUP_PREFIX + SECTIONS.versions + formatTrack([PREFIX], false);
 /** Fault-free time after which an instance must have reconnected and repaired its records. */
 const RECOVERY_MS = 25_000;
 /** Covers the wait for unhealthy instances, and the expiry of a predecessor in the queue. */

@@ -1,4 +1,4 @@
-/** Loads a group's baseline values for an instance that starts while a change is untested or halted. */
+/** Loads the stored values that a version points to, from the history or from a release. */
 import { type ByteString, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { formatReleaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease } from '../../model/releases/release.ts';
@@ -10,7 +10,7 @@ import { ClientStore } from '../kv/model-store.ts';
 import { readAll } from '../kv/pages.ts';
 import { isHistoryLost, readStamps, toKeyRange } from './stamps.ts';
 
-export interface BaselineValues {
+export interface VersionValues {
   readonly change: RolloutChange;
   /** Indexed by full key. */
   readonly values: ReadonlyMap<ByteString, ByteString>;
@@ -19,21 +19,21 @@ export interface BaselineValues {
 type Pairs = (readonly [ByteString, ByteString])[];
 
 /**
- * Loads only the ranges that `own` has too, because the baseline may come from an instance with wider permissions.
+ * Loads only the ranges that `own` has too, because the version may come from an instance with wider permissions.
  * Resolves with undefined if neither the history nor a release has the values.
  */
-export async function loadBaseline(
+export async function loadVersion(
   client: EtcdClient,
   change: RolloutChange,
   own: RolloutChange,
   options: CallOptions,
-): Promise<BaselineValues | undefined> {
+): Promise<VersionValues | undefined> {
   const values = new Map<ByteString, ByteString>();
   for (const range of Object.keys(change.stamps).filter((each) => Object.hasOwn(own.stamps, each))) {
     const exact =
       (await readValuesFromHistory(client, range, change, 0, options)) ??
       (await readValuesFromHistory(client, range, change, change.revision, options)) ??
-      // A baseline often predates the retained history, but the change that replaced it is recent.
+      // A version often predates the retained history, but the change that replaced it is recent.
       (await readValuesFromHistory(client, range, change, await findOldestRevision(client, range, options), options));
     const pairs = exact ?? (await readValuesFromRelease(client, range, change, options));
     if (pairs === undefined) return undefined;

@@ -1,11 +1,11 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
-import { loadBaseline } from '../../../client/rollout/baseline.ts';
+import { loadVersion } from '../../../client/rollout/version-values.ts';
 import { readChange } from '../../../client/rollout/offer.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startEmbedded } from '../../support/embedded.ts';
 
-it('loads a baseline that an instance with wider permissions has recorded', async () => {
+it('loads a version that an instance with wider permissions has recorded', async () => {
   const store = await startEmbedded();
   onTestFinished(() => store.stop());
   const setup = [
@@ -23,6 +23,6 @@ it('loads a baseline that an instance with wider permissions has recorded', asyn
   const read = (client: Client) =>
     readChange(client, ['/shop', '/shop/'], { revision: 2, releases: {}, canaries: [] }, {});
 
-  const baseline = await loadBaseline(shop, await read(root), await read(shop), {});
+  const baseline = await loadVersion(shop, await read(root), await read(shop), {});
   expect(baseline?.values).toEqual(new Map([['/shop/pool', '10']]));
 });
