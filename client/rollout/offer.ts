@@ -28,18 +28,25 @@ export const toValues = <T>({ id, payload }: Offer<T>, change?: RolloutChange): 
   change,
 });
 
-/** `ranges` are the ranges that the application reads; see {@link Stamps}. */
+/**
+ * `ranges` are the ranges that the application reads; see {@link Stamps}. `known` is the change of the last offer, if
+ * that had the same values.
+ */
 export async function readChange(
   client: EtcdClient,
   ranges: readonly string[],
   { canaries, ...origin }: Origin,
+  known: RolloutChange | undefined,
   options: CallOptions,
 ): Promise<RolloutChange> {
   const all = [...ranges, ...canaries.map(formatCanaryKey)];
-  const stamps = await readStamps(client, all, origin.revision, options).catch((error: unknown) => {
+  const stamps = await readStamps(client, all, origin.revision, options).catch(async (error: unknown) => {
     if (!isHistoryLost(error)) throw error;
     // If the current stamps are newer than the values, another offer follows immediately.
-    return readStamps(client, all, 0, options);
+    const current = await readStamps(client, all, 0, options);
+    // Values from before a restore must not pass for the restored ones.
+    const isLater = Object.values(current).some(([modRevision]) => modRevision > (known?.revision ?? -1));
+    return isLater ? current : (known?.stamps ?? current);
   });
   return { ...origin, track: formatTrack(ranges, canaries.length > 0), stamps };
 }

@@ -7,7 +7,7 @@ import { isTransient } from '../../core/errors.ts';
 import { Backoff, sleep, withChildSignal, withTimeout } from '../../lib/async/wait.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { decideStart, toMemberState } from '../../model/rollouts/admission.ts';
-import { formatTrack, isSameChange, isSameVersion } from '../../model/rollouts/change.ts';
+import { formatTrack, isSameVersion } from '../../model/rollouts/change.ts';
 import { findSharedHalt, selectRecord } from '../../model/rollouts/group-record.ts';
 import {
   type ApplicationExit,
@@ -294,16 +294,10 @@ export class Rollout<T> {
   async #stampOffer(call: CallOptions): Promise<void> {
     const offer = this.#unstampedOffer;
     if (offer === undefined) return;
-    const change = offer.origin && (await readChange(this.#client, this.#ranges, offer.origin, call));
+    const known = offer.id === this.state.wanted.id ? this.state.wanted.change : undefined;
+    const change = offer.origin && (await readChange(this.#client, this.#ranges, offer.origin, known, call));
     if (this.#unstampedOffer === offer) this.#unstampedOffer = undefined;
-    const known = this.state.wanted.change;
-    // The first revision with these keys is the one that other instances have recorded.
-    const isSame = change !== undefined && known !== undefined && isSameChange(known, change);
-    const revision = isSame ? Math.min(known.revision, change.revision) : undefined;
-    this.#dispatch(
-      { kind: 'offer', values: toValues(offer, change && { ...change, revision: revision ?? change.revision }) },
-      false,
-    );
+    this.#dispatch({ kind: 'offer', values: toValues(offer, change) }, false);
   }
 
   async #hasCurrentInputs(call: CallOptions): Promise<boolean> {

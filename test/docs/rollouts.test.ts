@@ -32,6 +32,10 @@ it('the rollouts page shows the actual output of its commands', async () => {
           0,
           /^~ .*\n {4}"50" -> "20"\nPublished release 4 .*\(rollback to release 2\)\.\n(?:Waiting: .*\n)*Rolled out to \/config\/shop\/: 3 of 3 instances updated \(\d+s\)\.\nRelease 4: running on 3 of 3 instances\.\n$/,
         ),
+        'rosterctl config restart': {
+          expectedOutput:
+            /^Asked the instances of \/config\/shop\/ to restart in turn\.\nRolled out to \/config\/shop\/: 3 of 3 instances updated \(\d+s\)\.\n$/,
+        },
         'rosterctl config publish /config/shop/ pool=1 ': {
           expectedOutput:
             /^~ .*\n {4}"1" -> "20"\nPublished release 6 .*\(rollback to release 4\)\.\nRolled out to \/config\/shop\/: 3 of 3 instances updated \(\d+s\)\.\n$/,

@@ -85,7 +85,7 @@ export function explainShortage(group: GroupProgress, state?: ReleaseState): Exp
   if (member === undefined) return undefined;
   const { instance, shortage } = member;
   const { required, serving, unavailable } = shortage;
-  const absent = required - (group.members.length - 1);
+  const absent = required - (group.members.length - 1) - unavailable.filter(({ cause }) => cause === 'vanished').length;
   const failed = group.members.find(({ reason }) => reason !== undefined);
   const causes = group.blocked.slice(0, 1).flatMap((change) => listCauses({ change }));
   const awaited = [

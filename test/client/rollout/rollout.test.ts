@@ -1,8 +1,8 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/etcd/client.ts';
 import { Rollout } from '../../../client/rollout/rollout.ts';
 import { type Logger, silentLogger } from '../../../lib/log/log.ts';
-import { formatGroupPrefix, parseBaseline, SECTIONS, type Section } from '../../../model/rollouts/records.ts';
+import { formatGroupPrefix, SECTIONS, type Section } from '../../../model/rollouts/records.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -36,11 +36,11 @@ async function startGroup(client: Client, size: number, log = silentLogger): Pro
     const names = { group: 'shop', instance: `shop-${index}`, prefixes: [PREFIX] };
     const rollout = new Rollout<string>(client, { ...names, policy: POLICY, log, onRestart: () => {} });
     onTestFinished(() => rollout.close());
-    await rollout.start(offer, { running: offer, loadFallback: async () => undefined });
+    await rollout.start(offer, { kept: offer, isRunning: true, interpret: async () => undefined });
     reportHealthy(rollout);
     group.push(rollout);
   }
-  await expect.poll(() => group.map(({ state }) => state.phase.kind)).not.toContain('restarting');
+  await expect.poll(() => group.every(({ state }) => state.outlook?.isProven)).toBe(true);
   return group;
 }
 
@@ -88,64 +88,6 @@ it('logs and backs off while its writes have no effect, and continues once they 
   client.txn = txn;
   await expect.poll(() => rollout.target).toBe('20');
 });
-
-it.for([
-  ['no leader', () => Promise.reject(new Error('no leader'))],
-  ['timed out after 5 s', () => new Promise<never>(() => {})],
-] as const)('warns if it starts with the newest values without knowing of a halt: %s', async ([reason, fail]) => {
-  const client = connect(await startNode());
-  const offer = await publish(client, '10');
-  const warnings: unknown[] = [];
-  const log: Logger = { ...silentLogger, warn: (fields, message) => void warnings.push({ ...fields, message }) };
-  const names = { group: 'shop', instance: 'shop-1', prefixes: [PREFIX] };
-  const rollout = new Rollout<string>(client, { ...names, policy: POLICY, log, onRestart: () => {} });
-  onTestFinished(() => rollout.close());
-  const faults = (['range', 'txn'] as const).map((method) => vi.spyOn(client, method).mockImplementationOnce(fail));
-  await rollout.start(offer, { loadFallback: async () => undefined });
-  for (const fault of faults) fault.mockRestore();
-  expect(rollout.target).toBe('10');
-  expect(warnings[0]).toMatchObject({ reason, message: expect.stringContaining('starting with the newest values') });
-});
-
-it.for(['succeeded', 'fails'] as const)(
-  'falls back to the values before a halt if only the instance that %s has seen them rewritten',
-  async (informed) => {
-    const client = connect(await startNode());
-    const group = await startGroup(client, 2);
-    const readBaselineRevision = async () => {
-      const { kvs } = await client.getPrefix(formatGroupPrefix({ prefix: PREFIX, group: 'shop' }) + SECTIONS.baselines);
-      return kvs[0] && parseBaseline(Buffer.from(kvs[0].value).toString())?.change.revision;
-    };
-    const [first, second] = group as [Rollout<string>, Rollout<string>];
-    const offer = await publish(client, '20');
-    for (const rollout of group) {
-      rollout.offer(offer);
-      await expect.poll(() => rollout.target).toBe('20');
-      if (rollout === first) reportHealthy(rollout);
-    }
-    await expect.poll(readBaselineRevision).toBe(offer.origin.revision);
-
-    const rewrite = await publish(client, '20');
-    (informed === 'succeeded' ? first : second).offer(rewrite);
-    await expect
-      .poll(async () => (informed === 'succeeded' ? readBaselineRevision() : second.state.target.change?.revision))
-      .toBe(rewrite.origin.revision);
-    second.noteStarted();
-    await second.noteExit({ reason: 'crashed', isClean: false });
-    await expect.poll(() => second.halt).toBeDefined();
-
-    const names = { group: 'shop', instance: 'shop-new', prefixes: [PREFIX] };
-    const added = new Rollout<string>(client, { ...names, policy: POLICY, log: silentLogger, onRestart: () => {} });
-    onTestFinished(() => added.close());
-    await added.start(rewrite, {
-      async loadFallback(baseline) {
-        const [pool] = baseline?.values.values() ?? [];
-        return pool === undefined ? undefined : { id: pool, payload: pool, origin: undefined, isBaseline: true };
-      },
-    });
-    expect(added.target).toBe('10');
-  },
-);
 
 it('continues one instance at a time after the store has expired every lease, as etcd does after a freeze', async () => {
   const client = connect(await startNode());

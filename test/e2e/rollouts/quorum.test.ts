@@ -1,11 +1,10 @@
 /** Three etcd members, each supervised by a renderer, keep their quorum through rollouts while a client writes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, type TestContext } from 'vitest';
-import { RECONNECT_GRACE_MS, YIELD_MS } from '../../../model/rollouts/policy.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';
-import { byTier, SOAK_ONLY, TIER } from '../../support/tier.ts';
+import { byTier, TIER } from '../../support/tier.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, PREFIX } from './fleet.ts';
 
 /** The setting that rolls out is the storage quota, which each member reports in its metrics. */
@@ -119,8 +118,8 @@ function expectOneAtATime(transitions: readonly string[]): string[] {
   return names;
 }
 
-/** Kills a follower's host, publishes at once, and starts the host again after `whileBlocked`. */
-async function rollOutWithHostDown(context: TestContext, fleet: Fleet, whileBlocked?: () => Promise<unknown>) {
+/** Kills a follower's host, publishes at once, and starts the host again once the rollout is blocked. */
+async function rollOutWithHostDown(context: TestContext, fleet: Fleet) {
   // Killing the leader would fail writes regardless of the rollout.
   const roles = await Promise.all(fleet.instances.map((member) => fetchMetric(member, 'is_leader')));
   const victim = fleet.instances[roles.indexOf('0')]!;
@@ -135,7 +134,6 @@ async function rollOutWithHostDown(context: TestContext, fleet: Fleet, whileBloc
     'Rollout of etcd: blocked after 0 of',
     'needs 2 other serving instances to restart, and has 1',
   );
-  await whileBlocked?.();
   expect(await stopWrites('One host down')).toEqual([]);
   expect(listTransitions(fleet, killedMs)).toEqual([]);
   expect(await fetchQuotas(survivors)).toEqual(quotas);
@@ -160,14 +158,4 @@ it('restarts one member at a time, and none while a host is down', CONCURRENT_TE
   expect(expectOneAtATime(listTransitions(fleet, startMs)).sort()).toEqual(['etcd-1', 'etcd-2', 'etcd-3']);
 
   await rollOutWithHostDown(context, fleet);
-});
-
-it("stays blocked after the host's records expire", { ...CONCURRENT_TEST_OPTIONS, ...SOAK_ONLY }, async (context) => {
-  const fleet = await startMembers(context);
-  await rollOutWithHostDown(context, fleet, async () => {
-    await fleet.waitForStatus('1 more instance to join or return');
-    // No timer may end the wait.
-    await sleep(YIELD_MS + RECONNECT_GRACE_MS);
-    expect(await fleet.status()).toContain('Rollout of etcd: blocked');
-  });
 });

@@ -14,7 +14,13 @@ const SHORTAGE = { required: 1, serving: 0, unavailable: [] };
 
 function createChange(web: number, shared = 1) {
   const stamps = { [WEB]: [web, 1], [SHARED]: [shared, 1] } as const;
-  return { track: 'track', revision: 9, stamps, releases: { [WEB]: Math.min(web, 2), [SHARED]: shared } };
+  return {
+    id: 'version',
+    track: 'track',
+    revision: 9,
+    stamps,
+    releases: { [WEB]: Math.min(web, 2), [SHARED]: shared },
+  };
 }
 
 const createHalt = (previous = createChange(1), change = createChange(2), fields = {}): ReportedHalt => {
@@ -42,7 +48,7 @@ function createGroup(runs: number[], halts: ReportedHalt[] = [], fields: Partial
       ...fields,
     };
   });
-  return { ...name, members, records: members, turns: 0, halts, blocked: [], crashes: [] };
+  return { ...name, members, records: members, turns: 0, halts, blocked: [], unproven: [], crashes: [] };
 }
 
 const copied = (hasOtherCause: boolean) => createHalt(undefined, undefined, { record: undefined, hasOtherCause });

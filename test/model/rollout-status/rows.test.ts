@@ -26,7 +26,17 @@ const createMember = (fields: Partial<MemberRecord>): MemberRecord => {
   };
 };
 const createGroup = (members: MemberRecord[], fields: Partial<GroupProgress> = {}): GroupProgress => {
-  return { ...GROUP, members, records: members, turns: 0, blocked: [], crashes: [], halts: [], ...fields };
+  return {
+    ...GROUP,
+    members,
+    records: members,
+    turns: 0,
+    blocked: [],
+    unproven: [],
+    crashes: [],
+    halts: [],
+    ...fields,
+  };
 };
 
 it.each([

@@ -14,7 +14,17 @@ function report(name: string, cause: RowCause, fields: object = {}): Row {
 
 function halt(reason: string, track = 'stable'): Row {
   const halts = [{ instance: 'a', reason, revision: 1, record: { change: { track } } as Turn }];
-  const group = { prefix: '/', group: 'web', members: [], records: [], blocked: [], crashes: [], turns: 0, halts };
+  const group = {
+    prefix: '/',
+    group: 'web',
+    members: [],
+    records: [],
+    blocked: [],
+    unproven: [],
+    crashes: [],
+    turns: 0,
+    halts,
+  };
   return { ...createRow('a', 'halted'), group, halts };
 }
 

@@ -10,6 +10,7 @@ import {
 import { createInstance, type InstanceEvent, transition, type ValueSet } from '../../../model/rollouts/instance.ts';
 import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
 import type { RolloutMember } from '../../../model/rollouts/records.ts';
+import { createOutlook } from './outlook.ts';
 
 const MEMBER: Omit<RolloutMember, 'availability'> = {
   prefix: '/config/web/',
@@ -76,25 +77,18 @@ it.each([
   ['a lone instance with an explicit minimum', { members: 0, minAvailable: 2 }, 2],
   ['an instance with a minimum of 0', { minAvailable: 0 }, 0],
   ['a drained instance', { minAvailable: 2, isDrained: true }, 0],
-  ['an instance whose change was waived', { minAvailable: 2, waived: 2 }, 0],
-  ['an instance whose previous change was waived', { minAvailable: 2, waived: 1 }, 2],
+  ['an instance whose change was forced', { minAvailable: 2, isForced: true }, 0],
 ])('%s needs other serving instances', (_name, options, expected) => {
-  const { members = 1, minAvailable, isDrained = false, waived } = options as Record<string, number | undefined>;
-  const createChange = (revision: number) => ({
-    track: 't',
-    revision,
-    stamps: { '/a/': [revision, 1] as const },
-    releases: {},
-  });
+  const { members = 1, minAvailable, isDrained, isForced } = options as Record<string, number | undefined>;
+  const values = { id: 'old', change: undefined };
   const events: InstanceEvent<ValueSet>[] = [
-    { kind: 'started' },
     { kind: 'health', isHealthy: true },
     { kind: 'drain', isDrained: Boolean(isDrained) },
+    { kind: 'read', outlook: createOutlook(values, values, { isForced: Boolean(isForced) }) },
   ];
-  const initial = createInstance<ValueSet>({ id: 'new', change: createChange(2) }, { id: 'old', change: undefined }, 0);
+  const initial = createInstance<ValueSet>(values, values, true, 0);
   const state = events.reduce((each, event) => transition(each, event, DEFAULT_POLICY, 0), initial);
-  const group = { members, waivers: waived ? [createChange(waived)] : [] };
-  expect(countRequired(state, group, { ...DEFAULT_POLICY, minAvailable })).toBe(expected);
+  expect(countRequired(state, members, { ...DEFAULT_POLICY, minAvailable })).toBe(expected);
 });
 
 it.each([

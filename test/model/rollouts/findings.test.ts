@@ -2,12 +2,13 @@ import { describe, expect, it } from 'vitest';
 import { formatTrack } from '../../../model/rollouts/change.ts';
 import { findBlame } from '../../../model/rollouts/findings.ts';
 import { createInstance, type InstanceEvent, transition, type ValueSet } from '../../../model/rollouts/instance.ts';
-import { DEFAULT_POLICY, PROBATION_MS } from '../../../model/rollouts/policy.ts';
+import { DEFAULT_POLICY } from '../../../model/rollouts/policy.ts';
 import { type Finding, formatFindingPrefix } from '../../../model/traffic/records.ts';
+import { createOutlook } from './outlook.ts';
 
 const { minHealthyMs } = DEFAULT_POLICY;
 const START = [{ kind: 'started' }, { kind: 'health', isHealthy: true }] as const;
-const BLAMED = { kind: 'blamed', reason: 'failed requests', failureRate: 0.3, isRollingOut: false } as const;
+const BLAMED = { kind: 'blamed', reason: 'failed requests', failureRate: 0.3 } as const;
 
 const createValues = (id: string, isCanary = false): ValueSet => ({
   id,
@@ -15,10 +16,13 @@ const createValues = (id: string, isCanary = false): ValueSet => ({
 });
 const [a, b, c, canary] = [createValues('a'), createValues('b'), createValues('c'), createValues('canary', true)];
 
+const read = (...args: Parameters<typeof createOutlook>) =>
+  ({ kind: 'read', outlook: createOutlook(...args) }) as const;
+
 /** A number is a time to wait. */
 function run(first: ValueSet, ...steps: (InstanceEvent<ValueSet> | number)[]) {
-  let [state, nowMs] = [createInstance(first, first, 0), 0];
-  for (const step of [...START, minHealthyMs, ...steps]) {
+  let [state, nowMs] = [createInstance(first, first, true, 0), 0];
+  for (const step of [read(first, first), ...START, minHealthyMs, ...steps]) {
     if (typeof step === 'number') nowMs += step;
     state = transition(state, typeof step === 'number' ? { kind: 'tick' } : step, DEFAULT_POLICY, nowMs);
   }
@@ -27,7 +31,12 @@ function run(first: ValueSet, ...steps: (InstanceEvent<ValueSet> | number)[]) {
 }
 
 const takeTurn = (values: ValueSet, failureRate?: number) =>
-  [{ kind: 'offer', values }, { kind: 'turn', isAlone: false, isHalted: false, failureRate }, ...START] as const;
+  [
+    { kind: 'offer', values },
+    read(a, values),
+    { kind: 'move', to: 'newest', hasTurn: true, failureRate },
+    ...START,
+  ] as const;
 
 describe('a finding', () => {
   const lateHalt = 'failed requests and still runs the new values';
@@ -39,14 +48,9 @@ describe('a finding', () => {
     });
   });
 
-  it('halts after the turn, but only during the rollout, the probation or a canary', () => {
-    const late = [minHealthyMs, PROBATION_MS];
+  it('halts after the turn, but only until the promotion', () => {
     expect(run(a, ...takeTurn(b), minHealthyMs, BLAMED)).toEqual({ runs: 'b', halts: lateHalt });
-    expect(run(a, ...takeTurn(b), ...late, { ...BLAMED, isRollingOut: true })).toEqual({ runs: 'b', halts: lateHalt });
-    expect(run(a, ...takeTurn(canary), ...late, BLAMED)).toEqual({ runs: 'canary', halts: lateHalt });
-    expect(run(a, ...takeTurn(b), ...late, BLAMED)).toEqual({ runs: 'b' });
-    const promotion = { kind: 'offer', values: createValues('canary') } as const;
-    expect(run(a, ...takeTurn(canary), ...late, promotion, BLAMED)).toEqual({ runs: 'canary' });
+    expect(run(a, ...takeTurn(b), minHealthyMs, read(b, b), BLAMED)).toEqual({ runs: 'b' });
   });
 
   it('halts nothing if it predates the restart, is excused, or follows an undo or an abort', () => {
@@ -65,14 +69,18 @@ describe('a finding', () => {
   });
 
   it('about another instance reverts one that is still in its turn', () => {
-    expect(run(a, ...takeTurn(b), { kind: 'recalled' })).toEqual({ runs: 'a' });
-    expect(run(a, ...takeTurn(b), minHealthyMs, { kind: 'recalled' })).toEqual({ runs: 'b' });
+    const change = createOutlook(a, b).candidate!;
+    const halted = read(a, b, {
+      halt: { id: 'h', instance: 'web-2', reason: '', revision: 2, change, isFinding: true },
+    });
+    expect(run(a, ...takeTurn(b), halted)).toEqual({ runs: 'a' });
+    expect(run(a, ...takeTurn(b), minHealthyMs, halted)).toEqual({ runs: 'b' });
   });
 
   it('is judged once per turn', () => {
-    const resumed = [...takeTurn(b), minHealthyMs, BLAMED, { kind: 'halt-recorded' }, { kind: 'halt-lifted' }] as const;
+    const resumed = [...takeTurn(b), minHealthyMs, BLAMED, { kind: 'halt-stored' }, read(a, b)] as const;
     expect(run(a, ...resumed, BLAMED)).toEqual({ runs: 'b' });
-    expect(run(a, ...resumed, ...takeTurn(c), BLAMED)).toMatchObject({ runs: 'b', halts: expect.any(String) });
+    expect(run(a, ...resumed, ...takeTurn(c), BLAMED)).toMatchObject({ runs: 'a', halts: expect.any(String) });
   });
 });
 

@@ -1,170 +1,125 @@
 /** At least one planted bug for each rollout rule. */
 import type { Bug } from '../task.ts';
 
-const DECISIONS_MODULE = 'model/rollouts/decisions';
-const INSTANCE_MODULE = 'model/rollouts/instance';
-const AVAILABILITY_MODULE = 'model/rollouts/availability';
-const HALTS_MODULE = 'client/rollout/halt-keeper';
-const COORDINATOR_MODULE = 'client/rollout/coordinator';
+const ADMISSION = 'model/rollouts/admission';
+const AVAILABILITY = 'model/rollouts/availability';
+const COORDINATOR = 'client/rollout/coordinator';
+const INSTANCE = 'model/rollouts/instance';
+const RECORD = 'model/rollouts/group-record';
+const ROWS = 'model/rollout-status/rows';
 
 const BUGS: readonly Omit<Bug, 'scenario'>[] = [
+  // Rule 1: Propose
   {
-    name: 'no-first-instance',
+    name: 'rewrite-proposes',
     patches: [
       {
-        file: DECISIONS_MODULE,
-        find: 'const allowed = isChangeTested(state, group) ?',
-        replace: 'const allowed = true ?',
+        file: RECORD,
+        find: 'wanted.id !== outlook.newestId ||',
+        replace:
+          'wanted.id !== outlook.newestId || (halt && !matchesStamps(halt.change.stamps, wanted.change?.stamps ?? {})) ||',
+      },
+    ],
+    faults: ['put', 'rewrite'],
+    checker: 'halt-ends',
+  },
+  {
+    name: 'proposal-keeps-halt',
+    patches: [
+      {
+        file: RECORD,
+        find: 'restart: restart ?? known }, isProven: false, halt: undefined',
+        replace: 'restart: restart ?? known }, isProven: false, halt',
       },
     ],
     faults: ['publish'],
-    checker: 'first',
+    checker: 'convergence',
+  },
+  {
+    name: 'unproven-becomes-stable',
+    patches: [{ file: RECORD, find: '(record.isProven || isFirst)', replace: '(candidate !== undefined)' }],
+    faults: ['publish'],
+    checker: 'stable',
+  },
+  // Rule 2: Admit
+  {
+    name: 'no-first-instance',
+    patches: [{ file: ADMISSION, find: 'const allowed = isTested ?', replace: 'const allowed = true ?' }],
+    faults: ['publish'],
+    checker: 'one-instance',
   },
   {
     name: 'exceeds-max-parallel',
-    patches: [{ file: DECISIONS_MODULE, find: 'group.members + 1) : 1', replace: 'group.members + 1) + 1 : 1' }],
+    patches: [{ file: ADMISSION, find: 'group.members + 1) : 1', replace: 'group.members + 1) + 1 : 1' }],
     faults: ['publish'],
     checker: 'parallelism',
+  },
+  {
+    name: 'unhealthy-skips-turn',
+    patches: [{ file: ADMISSION, find: "kind: isOpen(state) ? 'free' : 'queue'", replace: "kind: 'free'" }],
+    faults: ['publish', 'outage'],
+    checker: 'outside-turn',
+  },
+  {
+    name: 'unhealthy-never-tries',
+    patches: [
+      {
+        file: ADMISSION,
+        find: 'const isRetry = failure',
+        replace: 'if (!isOpen(state)) return STAY; const isRetry = failure',
+      },
+    ],
+    faults: ['publish'],
+    checker: 'convergence',
+  },
+  {
+    name: 'blip-restarts',
+    patches: [
+      { file: ADMISSION, find: 'Number.NEGATIVE_INFINITY) + SUSTAINED_MS', replace: 'Number.NEGATIVE_INFINITY)' },
+    ],
+    faults: ['publish', 'flap'],
+    checker: 'blip',
   },
   {
     name: 'skips-min-healthy',
-    patches: [{ file: INSTANCE_MODULE, find: 'health.sinceMs + healthyMs', replace: 'health.sinceMs + 6_000' }],
+    patches: [{ file: INSTANCE, find: 'health.sinceMs + healthyMs', replace: 'health.sinceMs + 6_000' }],
     faults: ['publish'],
-    checker: 'parallelism',
+    checker: 'stable',
   },
   {
-    name: 'never-halts',
-    patches: [
-      {
-        file: DECISIONS_MODULE,
-        find: 'findHalt(group, wanted.change) && state.fallback === undefined',
-        replace: 'false',
-      },
-      {
-        file: DECISIONS_MODULE,
-        find: "findHalt(group, wanted.change) && failure?.halt !== 'pending'",
-        replace: 'false',
-      },
-      { file: COORDINATOR_MODULE, find: 'findHalt(group, state.wanted.change) !== undefined', replace: 'false' },
-    ],
-    faults: ['put'],
-    checker: 'containment',
-  },
-  {
-    name: 'keeps-aborted-canary',
-    patches: [{ file: DECISIONS_MODULE, find: 'return hasEndedCanary &&', replace: 'return false &&' }],
-    faults: ['put', 'canary', 'abort'],
-    checker: 'abort',
-  },
-  {
-    name: 'forgives-disappearance',
-    patches: [{ file: HALTS_MODULE, find: '!group.resumedHaltIds?.includes(turn.id)', replace: 'false' }],
-    faults: ['put', 'kill'],
-    checker: 'containment',
-  },
-  {
-    name: 'hides-halt',
-    patches: [{ file: 'model/rollouts/progress', find: "section === 'halts'", replace: 'false' }],
-    faults: ['publish'],
-    checker: 'convergence',
-  },
-  {
-    name: 'keeps-halt',
-    patches: [{ file: HALTS_MODULE, find: 'isSuperseded(this.#client, halt.change, options)', replace: 'false' }],
-    faults: ['publish'],
-    checker: 'convergence',
-  },
-  {
-    name: 'change-frees-turn',
-    patches: [
-      {
-        file: INSTANCE_MODULE,
-        find: 'isFirstWanted: false,',
-        replace: "isFirstWanted: false, phase: { kind: 'running' },",
-      },
-    ],
-    faults: ['publish'],
+    name: 'drained-proves-change',
+    patches: [{ file: RECORD, find: ' || state.isDrained', replace: '' }],
+    faults: ['publish', 'drain'],
     checker: 'first',
   },
   {
-    name: 'rewrite-clears-halt',
-    patches: [
-      { file: 'model/rollouts/ended-halts', find: 'current?.length !== previous.length', replace: 'true' },
-      { file: DECISIONS_MODULE, find: 'resumed === undefined ||', replace: 'true ||' },
-    ],
-    faults: ['put', 'rewrite'],
-    checker: 'containment',
-  },
-  {
-    name: 'unhealthy-waits',
-    patches: [{ file: DECISIONS_MODULE, find: 'const { phase, health, trouble } = state;', replace: 'return STAY;' }],
-    faults: ['publish', 'breakHost'],
-    checker: 'cure',
-  },
-  {
-    name: 'boots-with-newest',
-    patches: [{ file: 'client/rollout/initial-target', find: "start.kind === 'newest'", replace: 'true' }],
-    faults: ['publish', 'kill', 'scaleUp'],
-    checker: 'start',
-  },
-  {
     name: 'full-store-restarts-all',
-    patches: [{ file: 'client/rollout/rollout', find: 'if (isDenied && this.state', replace: 'if (this.state' }],
+    patches: [{ file: 'client/rollout/rollout', find: 'if (isDenied)\n', replace: 'if (!isTransient(error))\n' }],
     faults: ['fillStore'],
     checker: 'parallelism',
   },
   {
-    name: 'canaries-skip-turns',
-    patches: [
-      {
-        file: DECISIONS_MODULE,
-        find: "? { kind: 'queue' } : decideCure",
-        replace: "? { kind: isCanaryTrack(wanted.change.track) ? 'cure' : 'queue' } : decideCure",
-      },
-    ],
-    faults: ['canary', 'promote', 'abort'],
-    checker: 'first',
-  },
-  {
-    name: 'wait-trusts-old-reports',
-    patches: [
-      {
-        file: 'model/rollout-status/rows',
-        find: "record.state === 'current' && hasRead(record)",
-        replace: "record.state === 'current'",
-      },
-    ],
-    faults: ['publish', 'put', 'freeze'],
-    checker: 'wait',
-  },
-  {
     name: 'ignores-min-available',
-    patches: [{ file: AVAILABILITY_MODULE, find: '? 0 : minAvailable', replace: '? 0 : 0' }],
+    patches: [{ file: AVAILABILITY, find: '? 0 : minAvailable', replace: '? 0 : 0' }],
     faults: ['publish', 'breakHost'],
     checker: 'availability',
   },
   {
     name: 'counts-drained',
-    patches: [{ file: AVAILABILITY_MODULE, find: "state.isDrained ? 'drained' :", replace: 'false ? 0 :' }],
+    patches: [{ file: AVAILABILITY, find: "state.isDrained ? 'drained' :", replace: 'false ? 0 :' }],
     faults: ['publish', 'drain'],
     checker: 'availability',
   },
   {
     name: 'trusts-records',
-    patches: [{ file: AVAILABILITY_MODULE, find: 'candidates.filter(isConfirmed)', replace: 'candidates' }],
+    patches: [{ file: AVAILABILITY, find: 'candidates.filter(isConfirmed)', replace: 'candidates' }],
     faults: ['publish', 'loseHost'],
     checker: 'availability',
   },
   {
-    name: 'counts-restarting',
-    patches: [
-      {
-        file: AVAILABILITY_MODULE,
-        find: "hasTurn(state) || state.phase.kind === 'curing')\n        return 'restarting'",
-        replace: "hasTurn(state)) return 'serving'",
-      },
-    ],
-    faults: ['publish'],
+    name: 'forgets-vanished',
+    patches: [{ file: COORDINATOR, find: 'group.members || (await', replace: 'group.members ?? (await' }],
+    faults: ['publish', 'loseHost'],
     checker: 'availability',
   },
   {
@@ -175,57 +130,127 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'waiver-never-ends',
-    patches: [{ file: AVAILABILITY_MODULE, find: 'isSameChange(change, state.wanted.change)', replace: 'true' }],
+    patches: [{ file: 'client/rollout/rollout', find: 'isSameVersion(version, findNewest(record))', replace: 'true' }],
     faults: ['publish', 'drain', 'override'],
     checker: 'availability',
   },
   {
-    name: 'stays-blocked',
-    patches: [{ file: COORDINATOR_MODULE, find: '{ ranges, blockage:', replace: '{ blockage:' }],
-    faults: ['publish', 'drain'],
+    name: 'hides-shortage',
+    patches: [{ file: COORDINATOR, find: 'if (list?.hasTurns)', replace: 'if (true)' }],
+    faults: ['publish'],
     checker: 'convergence',
   },
+  // Rule 3: Fail
   {
-    name: 'hides-shortage',
-    patches: [{ file: COORDINATOR_MODULE, find: 'blockage: list?.hasTurns === false', replace: 'blockage: false' }],
+    name: 'failure-keeps-candidate',
+    patches: [
+      {
+        file: INSTANCE,
+        find: 'const fallback = findFallback(state);\n    if (fallback === undefined)',
+        replace:
+          'const fallback = state.trial.wasHealthy ? findFallback(state) : undefined;\n    if (fallback === undefined)',
+      },
+    ],
+    faults: ['publish', 'outage'],
+    checker: 'one-instance',
+  },
+  {
+    name: 'never-halts',
+    patches: [
+      {
+        file: INSTANCE,
+        find: "trial.version !== undefined ? 'pending' : 'none'",
+        replace: "trial.version !== undefined ? 'none' : 'none'",
+      },
+    ],
+    faults: ['put'],
+    checker: 'containment',
+  },
+  {
+    name: 'forgives-disappearance',
+    patches: [
+      { file: 'client/rollout/record-keeper', find: 'if (isOver || isSettled', replace: 'if (true || isSettled' },
+    ],
+    faults: ['put', 'kill'],
+    checker: 'containment',
+  },
+  // Rule 4: Halt
+  {
+    name: 'halt-admits',
+    patches: [
+      {
+        file: ADMISSION,
+        find: 'if (isHalted)\n        return decideDuringHalt',
+        replace: 'if (false)\n        return decideDuringHalt',
+      },
+    ],
+    faults: ['put'],
+    checker: 'containment',
+  },
+  {
+    name: 'halt-strands-unhealthy',
+    patches: [{ file: ADMISSION, find: "if (health.kind === 'unhealthy')\n", replace: 'if (false)\n' }],
+    faults: ['publish', 'flap'],
+    checker: 'stranded',
+  },
+  {
+    name: 'keeps-aborted-canary',
+    patches: [{ file: ADMISSION, find: 'runsEndedCanary(state) && !hasFailed', replace: 'false' }],
+    faults: ['put', 'canary', 'abort'],
+    checker: 'abort',
+  },
+  {
+    name: 'ignores-pause',
+    patches: [{ file: ADMISSION, find: 'group.pauses.find(', replace: '[].find(' }],
+    faults: ['publish', 'pause'],
+    checker: 'pause',
+  },
+  // Rule 5: Start
+  {
+    name: 'starts-with-newest',
+    patches: [{ file: ADMISSION, find: 'outlook?.stable === undefined || isOpen(state)', replace: 'true' }],
+    faults: ['publish', 'coldStart'],
+    checker: 'outside-turn',
+  },
+  {
+    name: 'starts-with-halted',
+    patches: [{ file: ADMISSION, find: 'stable?.id === wanted.id)', replace: 'stable?.id === wanted.id || isHalted)' }],
+    faults: ['publish', 'kill', 'scaleUp'],
+    checker: 'outside-turn',
+  },
+  // Rule 6: Promote
+  {
+    name: 'never-promotes',
+    patches: [{ file: RECORD, find: 'if (!isProven || !runsCandidate(state, record) ||', replace: 'if (true ||' }],
+    faults: ['publish'],
+    checker: 'promotion',
+  },
+  {
+    name: 'promotes-unproven',
+    patches: [
+      {
+        file: RECORD,
+        find: 'if (!isProven || !runsCandidate(state, record) ||',
+        replace: 'if (candidate === undefined ||',
+      },
+    ],
+    faults: ['publish'],
+    checker: 'stable',
+  },
+  // Reports
+  {
+    name: 'hides-halt',
+    patches: [{ file: 'model/rollouts/progress', find: "section === 'halts'", replace: 'false' }],
     faults: ['publish'],
     checker: 'convergence',
   },
   {
-    name: 'drained-proves-change',
-    patches: [{ file: DECISIONS_MODULE, find: 'state.isDrained &&', replace: 'false &&' }],
-    faults: ['publish', 'drain'],
-    checker: 'first',
-  },
-  {
-    name: 'blip-cures',
-    patches: [{ file: DECISIONS_MODULE, find: 'nowMs < trouble.sinceMs + SUSTAINED_MS', replace: 'false' }],
-    faults: ['publish', 'flap'],
-    checker: 'blip',
-  },
-  {
-    name: 'never-retries-cure',
-    patches: [{ file: DECISIONS_MODULE, find: '!failure.isInconclusive', replace: 'true' }],
-    faults: ['renderer', 'publish'],
-    checker: 'convergence',
-  },
-  {
-    name: 'ignores-pause',
-    patches: [{ file: DECISIONS_MODULE, find: 'group.pauses.find(', replace: '[].find(' }],
-    faults: ['publish', 'pause'],
-    checker: 'pause',
-  },
-  {
-    name: 'first-undo-is-quick',
+    name: 'wait-trusts-old-reports',
     patches: [
-      {
-        file: DECISIONS_MODULE,
-        find: 'return isOpen &&',
-        replace: 'return isOpen; return',
-      },
+      { file: ROWS, find: "record.state === 'current' && hasRead(record)", replace: "record.state === 'current'" },
     ],
-    faults: ['publish', 'rollback'],
-    checker: 'parallelism',
+    faults: ['publish', 'put', 'freeze'],
+    checker: 'wait',
   },
   {
     name: 'status-trusts-old-reports',
@@ -237,7 +262,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
   },
   {
     name: 'calls-waiting-updated',
-    patches: [{ file: 'model/rollout-status/rows', find: "behind: 'waiting'", replace: "behind: 'updated'" }],
+    patches: [{ file: ROWS, find: "behind: 'waiting'", replace: "behind: 'updated'" }],
     faults: ['put', 'inspect'],
     checker: 'updated',
   },

@@ -2,14 +2,15 @@
 import { formatPauseKey } from '../../../../model/releases/key-layout.ts';
 import { ANSWER_MS } from '../../../../model/rollouts/availability.ts';
 import { QUICK_HEALTHY_MS, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
-import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
+import { formatGroupPrefix, parseSeat, SECTIONS } from '../../../../model/rollouts/records.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import type { Store } from '../system/store.ts';
 import { checkLater } from './check-later.ts';
 import { GROUP, type Instance, PREFIX } from './instance.ts';
 import type { Operator } from './operator.ts';
 
-const MEMBERS_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP }) + SECTIONS.members;
+const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
+const MEMBERS_PREFIX = GROUP_PREFIX + SECTIONS.members;
 /** A decision can be this old when its restart begins. Includes the interval between observations. */
 const GRACE_MS = ANSWER_MS + 1_000;
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -18,7 +19,7 @@ interface History {
   /** When the instance was last serving. Reset by a restart, which no other turn may overlook. */
   servedMs: number;
   drainedMs: number;
-  /** When no other instance was last reporting. */
+  /** When no other instance was last reporting, or remembered. */
   aloneMs: number;
   frozenMs: number;
   /** The value of the turn that the instance may still be in. */
@@ -50,7 +51,9 @@ export class CapacityChecker {
       const isDrained = this.#operator.isDrained(name);
       if (isDrained) history.drainedMs = now;
       if (isFrozen) history.frozenMs = now;
-      if (members === Number(this.#store.get(MEMBERS_PREFIX + name) !== undefined)) history.aloneMs = now;
+      const isOnlyMember = members === Number(this.#store.get(MEMBERS_PREFIX + name) !== undefined);
+      const isOnlySeat = instances.every((other) => other === instance || !this.#hasSeat(other));
+      if (isOnlyMember && isOnlySeat) history.aloneMs = now;
       if (bootedMs === undefined) history.turnValue = undefined;
       if (servingSinceMs === undefined || value === undefined) continue;
       const servingMs = now - Math.max(servingSinceMs, history.frozenMs);
@@ -90,6 +93,11 @@ export class CapacityChecker {
       'first',
       () => `${name} and ${rival!.name} restart with ${value}, which has served no request`,
     );
+  }
+
+  #hasSeat({ name }: Instance): boolean {
+    const seat = this.#store.get(GROUP_PREFIX + SECTIONS.seats + name);
+    return seat !== undefined && !parseSeat(seat).hasLeft;
   }
 
   #getHistory(instance: Instance): History {

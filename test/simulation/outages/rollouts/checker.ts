@@ -2,7 +2,6 @@
  * Checks the guarantees in docs/rollouts.md against the applications' actual behavior. Rollout records are read only to
  * determine whether an instance is reporting and whether a halt is stored.
  */
-import { formatTrack } from '../../../../model/rollouts/change.ts';
 import {
   countAllowedTurns,
   QUICK_HEALTHY_MS,
@@ -16,15 +15,14 @@ import { STORE_HOST, type Store } from '../system/store.ts';
 import { CapacityChecker } from './capacity-checker.ts';
 import { checkLater } from './check-later.ts';
 import { GROUP, type Instance, isGood, type Observer, PREFIX } from './instance.ts';
+import { InvariantChecker } from './invariant-checker.ts';
 import type { Operator } from './operator.ts';
 
 const GROUP_PREFIX = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
-const BASELINE_KEY = GROUP_PREFIX + SECTIONS.versions + formatTrack([PREFIX], false);
 /** Fault-free time after which an instance must have reconnected and repaired its records. */
 const RECOVERY_MS = 25_000;
-/** Covers the wait for unhealthy instances, and the expiry of a predecessor in the queue. */
+/** Covers the expiry of a predecessor in the queue. */
 const ABORT_TIMEOUT_MS = 50_000;
-const UNHEALTHY_RESTART_TIMEOUT_MS = SUSTAINED_MS + 5_000;
 
 export class Checker implements Observer {
   instances: readonly Instance[] = [];
@@ -33,6 +31,7 @@ export class Checker implements Observer {
   readonly #operator: Operator;
   readonly #policy: RolloutPolicy;
   readonly #capacity: CapacityChecker;
+  readonly #invariants: InvariantChecker;
   /** Instances that were serving when their restart began. Entries are removed once the instance is stable again. */
   readonly #turns = new Map<
     Instance,
@@ -44,27 +43,21 @@ export class Checker implements Observer {
   readonly #budgets = new Map<string, number>();
   readonly #lastFaultMs = new Map<Instance, number>();
   readonly #cutOffMs = new Map<Instance, number>();
-  /** Per instance: the values it has been started with since boot, and how long it has been waiting for a fix. */
+  /** Per instance: the values it has been started with since boot. */
   readonly #triedValues = new Map<Instance, Set<string>>();
-  readonly #awaitingFixSinceMs = new Map<Instance, number>();
-  readonly #servedMs = new Map<Instance, number>();
   /** When each instance was last healthy for a full turn. */
   readonly #stableMs = new Map<Instance, number>();
-  /** When each instance last had no change pending. */
-  readonly #currentMs = new Map<Instance, number>();
   #lastStoreFaultMs = 0;
   #changedMs = 0;
   #lastTurnMs = 0;
-  #hasBaseline = false;
-  #wasCompacted = false;
-  #wasRewritten = false;
   #wasRestored = false;
 
-  constructor(store: Store, operator: Operator, policy: RolloutPolicy) {
+  constructor(store: Store, operator: Operator, policy: RolloutPolicy, ranges: readonly string[]) {
     this.#store = store;
     this.#operator = operator;
     this.#policy = policy;
     this.#capacity = new CapacityChecker(store, operator, policy);
+    this.#invariants = new InvariantChecker(store, operator, policy, ranges);
   }
 
   onRestart(instance: Instance, value: string): void {
@@ -112,12 +105,7 @@ export class Checker implements Observer {
     const value = instance.value!;
     if (isFirst) this.#triedValues.set(instance, new Set());
     this.#triedValues.get(instance)!.add(value);
-    if (!isFirst || !this.#hasBaseline || !this.#isFaultFree(instance)) return;
-    checkLater(
-      isGood(value),
-      'start',
-      () => `${instance.name} boots with ${value} although its group runs good values`,
-    );
+    this.#invariants.onStart(instance, isFirst, this.#isConnected(instance));
   }
 
   /** Each newer or resumed change may fail on one instance, even if its value has failed before. */
@@ -126,19 +114,12 @@ export class Checker implements Observer {
     for (const value of this.#operator.values) this.#addRestartBudget(value, 1);
   }
 
-  /** Once the history is compacted, rewriting the same value counts as a newer change. */
   noteRewrite(): void {
     this.#changedMs = nowMs();
-    this.#wasRewritten = true;
-    if (this.#wasCompacted) this.noteChange();
   }
 
   noteCompaction(): void {
-    // A rewrite can precede the compaction.
-    if (this.#wasRewritten) this.noteChange();
-    this.#wasCompacted = true;
-    // Values that were never released exist only in the history.
-    if (!this.#operator.values.every(isGood) || this.#isHalted) this.#hasBaseline = false;
+    this.#invariants.noteCompaction(this.#store.revision);
   }
 
   /** A deliberate stop is not a failure, so the next instance may try the value. */
@@ -149,11 +130,10 @@ export class Checker implements Observer {
     this.#turns.delete(instance);
   }
 
-  /** A restore discards turns and halts. */
-  noteRestore(isCompacted: boolean): void {
+  /** A restore discards turns and halts. Must be called once the store is running again. */
+  noteRestore(revision: number, isCompacted: boolean): void {
     for (const turn of this.#turns.values()) turn.isProtected = false;
-    this.#hasBaseline = false;
-    this.#wasCompacted ||= isCompacted;
+    this.#invariants.noteRestore(revision, isCompacted);
     this.#wasRestored = true;
     this.#changedMs = nowMs();
     for (const value of this.#budgets.keys()) this.#addRestartBudget(value, 1);
@@ -165,11 +145,6 @@ export class Checker implements Observer {
     if (!this.#store.isServing || this.isFull) this.#lastStoreFaultMs = now;
     this.#capacity.observe(this.instances);
     const { values } = this.#operator;
-    for (const instance of this.instances) {
-      const isCurrent = instance.value === this.#operator.findExpectedValue(instance.name);
-      if (isCurrent && this.#store.count(GROUP_PREFIX + SECTIONS.queue) === 0) this.#currentMs.set(instance, now);
-    }
-    for (const instance of this.instances) if (instance.servingSinceMs !== undefined) this.#servedMs.set(instance, now);
     for (const value of this.#confirmedValues) if (!values.includes(value)) this.#confirmedValues.delete(value);
     for (const { value, servingSinceMs = now } of this.instances)
       if (value !== undefined && now - servingSinceMs >= this.#policy.minHealthyMs) this.#confirmedValues.add(value);
@@ -193,46 +168,7 @@ export class Checker implements Observer {
       if (bootedMs === undefined || (isStable && this.#triedValues.get(instance)?.has(instance.value!)))
         this.#turns.delete(instance);
     }
-    const anchors = this.instances.filter(
-      (instance) => this.#isFaultFree(instance) && now - (instance.servingSinceMs ?? now) >= RECOVERY_MS,
-    );
-    if (!this.#isHalted && anchors.some(({ value }) => value === this.#operator.values[0])) this.#hasBaseline = true;
-    // If the return from a canary halts, the stable values are the suspect, and nothing precedes them.
-    if (this.#isHalted && this.#operator.abortedMs.size > 0 && this.#store.get(BASELINE_KEY) === undefined)
-      this.#hasBaseline = false;
-    if (!this.instances.some((instance) => this.#isReporting(instance))) this.#hasBaseline = false;
-  }
-
-  /** An unhealthy instance restarts without waiting for a turn, because the change may fix it. */
-  checkUnhealthyRestarts(): void {
-    const isHalted = this.#isHalted;
-    for (const instance of this.instances) {
-      const { name, value, isBroken, bootedMs = nowMs() } = instance;
-      const due = this.#operator.findExpectedValue(name);
-      const isWaiting =
-        isBroken &&
-        value !== undefined &&
-        !this.#triedValues.get(instance)!.has(due) &&
-        due === this.#operator.values[0];
-      const isExcused =
-        isHalted ||
-        // It takes a turn instead.
-        (this.#servedMs.get(instance) ?? 0) + 1_000 >= (this.#currentMs.get(instance) ?? 0) ||
-        nowMs() - Math.max(this.#lastStoreFaultMs, this.#cutOffMs.get(instance) ?? 0) < RECOVERY_MS ||
-        // Before its deadline, an instance may simply be slow to start.
-        nowMs() - bootedMs < 2 * this.#policy.healthyDeadlineMs ||
-        !isGood(due);
-      if (!isWaiting || isExcused) this.#awaitingFixSinceMs.delete(instance);
-      else if (!this.#awaitingFixSinceMs.has(instance)) this.#awaitingFixSinceMs.set(instance, nowMs());
-      const sinceMs = Math.max(this.#awaitingFixSinceMs.get(instance) ?? nowMs(), this.#changedMs);
-      // A renderer first completes its running reload, and the rollback that follows.
-      const reloadMs = instance.healthLagMs && instance.healthLagMs + 2 * this.#policy.healthyDeadlineMs;
-      checkLater(
-        nowMs() - sinceMs <= UNHEALTHY_RESTART_TIMEOUT_MS + reloadMs,
-        'cure',
-        () => `${name} is unhealthy, but still waits for ${due}`,
-      );
-    }
+    this.#invariants.observe(this.instances, (instance) => this.#isConnected(instance));
   }
 
   /** An instance leaves an aborted canary even during a halt, unless a fault makes the previous values fail. */
@@ -243,10 +179,17 @@ export class Checker implements Observer {
     for (const instance of this.instances) {
       const { name, value = '' } = instance;
       const abortedMs = this.#operator.abortedMs.get(value);
-      if (abortedMs === undefined || !this.#hasBaseline || this.#operator.values.includes(value)) continue;
+      if (abortedMs === undefined || !this.#invariants.isStableReadable || this.#operator.values.includes(value))
+        continue;
       const isExcused = !this.#isFaultFree(instance, nowMs() - abortedMs + RECOVERY_MS);
       checkLater(isExcused, 'abort', () => `${name} still runs the aborted canary ${value}`);
     }
+  }
+
+  /** Called once a healthy group has been on the live value for longer than the probation. */
+  checkPromotion(): void {
+    const { stableValue } = this.#invariants;
+    checkLater(stableValue === this.#operator.values[0], 'promotion', () => `stable is still ${stableValue}`);
   }
 
   /** Called after `--wait` succeeds. */
@@ -300,8 +243,8 @@ export class Checker implements Observer {
     });
   }
 
-  get #isHalted(): boolean {
-    return this.#store.count(GROUP_PREFIX + SECTIONS.halts) > 0;
+  #isConnected(instance: Instance): boolean {
+    return nowMs() - Math.max(this.#lastStoreFaultMs, this.#cutOffMs.get(instance) ?? 0) >= RECOVERY_MS;
   }
 
   #addRestartBudget(value: string, count: number): void {

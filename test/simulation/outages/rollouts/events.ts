@@ -1,8 +1,10 @@
 /** Events applied to a group during a run: operator changes and faults. */
+import { ClientStore } from '../../../../client/kv/model-store.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import type { Prng } from '../../../../core/util/prng.ts';
 import { AlarmAction, AlarmType } from '../../../../core/wire/messages.ts';
 import { sleep } from '../../../../lib/async/wait.ts';
+import { restartGroups } from '../../../../model/rollouts/operations.ts';
 import type { Journal } from '../journal.ts';
 import { partition } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
@@ -118,6 +120,11 @@ export const CHANGES = {
       if (isHalted) await operator.resume();
       return isHalted;
     }),
+  restart: (context) =>
+    context.change(
+      'restart',
+      async () => (await restartGroups(new ClientStore(context.deps.operator.client), PREFIX)).length > 0,
+    ),
   pause: (context) =>
     context.runIfUnlocked(context.deps.store, async () => {
       await context.deps.operator.pause();
@@ -140,15 +147,17 @@ export const CHANGES = {
     }),
 } satisfies Record<string, RolloutEvent>;
 
-function withStoreDown(context: RolloutContext, replaceData: () => void): Promise<void> {
+function withStoreDown(context: RolloutContext, replaceData: () => (() => void) | undefined): Promise<void> {
   const { store } = context.deps;
   return context.runIfUnlocked(store, async () => {
+    context.deps.checker.observe();
     store.kill();
     context.note('kill the store');
     await context.pause();
-    replaceData();
+    const onStarted = replaceData();
     context.deps.checker.observe();
     await store.start();
+    onStarted?.();
     context.note('start the store');
   });
 }
@@ -164,7 +173,7 @@ async function cutOff(context: RolloutContext, instances: readonly Instance[]): 
 }
 
 /** Lasting faults, with which a run can also begin. */
-export const HOST_FAULTS = {
+export const HOST_FAULTS: Record<string, RolloutEvent> = {
   breakHost: (context) =>
     context.withInstance(async (instance) => {
       instance.setBroken(true);
@@ -180,6 +189,16 @@ export const HOST_FAULTS = {
       instance.kill();
       await context.waitForRepair();
       instance.boot();
+    }),
+
+  /** A shared dependency fails. */
+  outage: (context) =>
+    context.runIfUnlocked(HOST_FAULTS, async () => {
+      for (const instance of context.deps.instances) instance.setBroken(true);
+      context.note('break all instances');
+      await context.waitForRepair();
+      context.note('repair all instances');
+      for (const instance of context.deps.instances) instance.setBroken(false);
     }),
 
   flap: (context) =>
@@ -206,7 +225,7 @@ export const HOST_FAULTS = {
       context.note(`undrain ${name}`);
     });
   },
-} satisfies Record<string, RolloutEvent>;
+};
 
 export const FAULTS = {
   kill: (context) =>
@@ -235,6 +254,23 @@ export const FAULTS = {
       context.deps.instances.filter(() => context.deps.prng.int(4) > 0),
     ),
 
+  coldStart: async (context) => {
+    const { instances, checker, prng } = context.deps;
+    const isKill = context.pick([true, false]);
+    context.note(`${isKill ? 'kill' : 'stop'} all instances`);
+    const restart = async (instance: Instance): Promise<void> => {
+      if (isKill) instance.kill();
+      else {
+        checker.noteStop(instance);
+        instance.stop();
+      }
+      await sleep(20_000);
+      if (!instance.isEnabled) instance.boot(prng.int(500));
+    };
+    const running = instances.filter(({ isEnabled }) => isEnabled);
+    await Promise.all(running.map((instance) => context.runIfUnlocked(instance, () => restart(instance))));
+  },
+
   scaleUp: async (context) => {
     const instance = context.deps.instances.find(({ isEnabled }) => !isEnabled);
     await context.runIfUnlocked(instance, async () => {
@@ -252,7 +288,7 @@ export const FAULTS = {
       await sleep(10_000);
     }),
 
-  restartStore: (context) => withStoreDown(context, () => {}),
+  restartStore: (context) => withStoreDown(context, () => undefined),
 
   freezeStore: (context) =>
     context.runIfUnlocked(context.deps.store, async () => {
@@ -269,13 +305,13 @@ export const FAULTS = {
     await context.pause();
     await withStoreDown(context, () => {
       const backup = context.pick(context.backups);
-      if (backup === undefined) return;
+      if (backup === undefined) return undefined;
       // Later backups belong to the abandoned history.
       context.backups.length = context.backups.indexOf(backup) + 1;
       const bump = context.pick([0, 1_000]);
       store.restore(backup, bump);
-      checker.noteRestore(bump > 0);
       context.note(`restore revision ${backup.revision}, and bump it by ${bump}`);
+      return () => checker.noteRestore(backup.revision, bump > 0);
     });
   },
 

@@ -45,7 +45,7 @@ export class ExecInstance extends Instance {
       await ended;
       if (run.signal.aborted) await sleep(DRAIN_MS);
       this.value = undefined;
-      if (!run.signal.aborted && !(await updater.recover(1, isFirst))) break;
+      if (!run.signal.aborted && !(await updater.recover(1))) break;
     }
     await updater.close();
     client.close();

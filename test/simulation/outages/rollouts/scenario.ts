@@ -53,7 +53,7 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   const store = new Store();
   await store.start();
   const operator = new Operator(store);
-  const checker = new Checker(store, operator, policy);
+  const checker = new Checker(store, operator, policy, isRendered ? [PREFIX.slice(0, -1), PREFIX] : [PREFIX]);
   const instances = Array.from(
     { length: size + 2 },
     (_, index) =>
@@ -67,7 +67,6 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   for (const instance of instances.slice(0, size)) instance.boot(prng.int(2_000));
   setInterval(() => {
     checker.observe();
-    checker.checkUnhealthyRestarts();
     checker.checkAborts();
   }, 500);
   await sleep(WARM_UP_MS);
@@ -164,6 +163,7 @@ async function checkFinalState(context: RolloutContext, minAvailable: number | u
     prefix: true,
   });
   await checkIdle(store);
+  checker.checkPromotion();
 }
 
 async function checkIdle(store: Store): Promise<void> {

@@ -74,8 +74,8 @@ export class Store {
   }
 
   /** Returns the value that a client would read. */
-  get(key: string): string | undefined {
-    const found = this.#machine.store.at(key, this.revision);
+  get(key: string, revision = this.revision): string | undefined {
+    const found = this.#machine.store.at(key, revision);
     return found && Buffer.from(found.value).toString();
   }
 
@@ -85,8 +85,12 @@ export class Store {
   }
 
   count(prefix: string): number {
+    return this.list(prefix).length;
+  }
+
+  list(prefix: string): string[] {
     const found = this.#machine.store.range(prefix, prefixEnd(prefix));
-    return typeof found === 'string' ? 0 : found.kvs.length;
+    return typeof found === 'string' ? [] : found.kvs.map(({ value }) => Buffer.from(value).toString());
   }
 
   isReachableFrom(ip: string): boolean {
