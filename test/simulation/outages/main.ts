@@ -3,15 +3,18 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { findBug } from './bugs.ts';
 import { runTasks } from './run-tasks.ts';
+import { checkScripts } from './scripts/check-scripts.ts';
 import { SCENARIOS, type Task } from './task.ts';
 
 const USAGE = `Usage: npm run sim:outages -- [FLAGS]
 
-  --scenario S   outages (default), rollouts, reloads or routes
+  --scenario S   outages (default), rollouts, reloads, routes or scripts
+  --script NAME  Run one script from test/simulation/outages/scripts/testdata (repeatable)
+  --rewrite      Replace the expected traces of the scripts with the actual ones
   --seeds N      Run N seeds (default: 20)
   --from S       Start at seed S (default: 1)
   --seed S       Run one seed and print its timeline
-  --logs         Include the logs of agents and readers in the timeline
+  --logs         Include the logs in the timeline; with scripts, print the timeline
   --faults A,B   Inject only these faults; with reloads, also list the features to use
   --bug NAME     Plant a bug from test/simulation/outages/bugs.ts, and stop at the first failure
   --instances N  With rollouts: count the requests for one change to N instances
@@ -21,6 +24,8 @@ const USAGE = `Usage: npm run sim:outages -- [FLAGS]
 const { values } = parseArgs({
   options: {
     scenario: { type: 'string', default: 'outages' },
+    script: { type: 'string', multiple: true },
+    rewrite: { type: 'boolean', default: false },
     instances: { type: 'string' },
     seeds: { type: 'string', default: '20' },
     from: { type: 'string', default: '1' },
@@ -42,6 +47,12 @@ function readNumber(name: 'seeds' | 'from' | 'seed' | 'workers' | 'instances'): 
 }
 
 async function main(): Promise<number> {
+  if (values.scenario === 'scripts' || values.script !== undefined) {
+    const { script: names, rewrite, logs } = values;
+    const bug = values.bug === undefined ? undefined : findBug(values.bug).name;
+    const seed = values.seed === undefined ? 1 : readNumber('seed');
+    return (await checkScripts({ names, seed, bug, rewrite, logs, workers: readNumber('workers') })) ? 0 : 1;
+  }
   const instances = values.instances === undefined ? undefined : readNumber('instances');
   const trace = values.seed !== undefined || instances !== undefined;
   const [from, count] = trace

@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier, TIER } from '../../support/tier.ts';
 import { applyPatch } from '../cluster/patch-loader.ts';
 import { BUGS } from './bugs.ts';
+import { listScripts } from './scripts/check-scripts.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -30,11 +31,20 @@ afterAll(() => rm(buildDir, { recursive: true, force: true }));
 function simulate(...args: string[]): Promise<{ code: unknown; output: string }> {
   const main = join(buildDir, 'test', 'simulation', 'outages', 'main.js');
   return new Promise((resolve) => {
-    execFile(process.execPath, [main, '--workers', String(availableParallelism()), ...args], (error, stdout, stderr) =>
-      resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
+    execFile(
+      process.execPath,
+      [main, '--workers', String(availableParallelism()), ...args],
+      { cwd: ROOT },
+      (error, stdout, stderr) => resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
     );
   });
 }
+
+describe('a script', () => {
+  it.each(listScripts())('%s produces its expected trace', async (name) => {
+    expect(await simulate('--script', name)).toEqual({ code: 0, output: '1 passed, 0 failed\n' });
+  });
+});
 
 describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_000 }) }, () => {
   it('finds no violations in the first outage seeds', async () => {

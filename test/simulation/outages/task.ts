@@ -1,8 +1,8 @@
 /** Messages exchanged between a worker and its parent. */
 import type { Patch } from '../cluster/patch-loader.ts';
 
-/** `outages` checks instance lists; `rollouts` checks rolling restarts; `reloads` checks the renderer; `routes` checks route ownership. */
-export const SCENARIOS = ['outages', 'rollouts', 'reloads', 'routes'] as const;
+/** `outages` checks instance lists; `rollouts` checks rolling restarts; `reloads` checks the renderer; `routes` checks route ownership; `scripts` runs scripts/testdata. */
+export const SCENARIOS = ['outages', 'rollouts', 'reloads', 'routes', 'scripts'] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
 export interface Task {
@@ -11,6 +11,8 @@ export interface Task {
   readonly faults?: readonly string[] | undefined;
   /** For `rollouts`: measure a single fault-free rollout to this many instances. */
   readonly instances?: number | undefined;
+  /** For `scripts`: the text of the script. */
+  readonly script?: string;
   /** Whether to return the timeline. */
   readonly trace?: boolean;
 }
@@ -20,6 +22,8 @@ export interface Outcome {
   readonly failure: { readonly checker: string; readonly message: string } | undefined;
   readonly digest: string;
   readonly timeline: readonly string[];
+  /** For `scripts`: the script with its actual traces. */
+  readonly output: string | undefined;
 }
 
 export interface Bug {

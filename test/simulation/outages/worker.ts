@@ -22,10 +22,17 @@ const STATIC_IMPORTS: readonly Patch[] = [
   },
 ];
 
+const FILE_BACKEND_SEAM: Patch = {
+  file: 'confd/keys/backends/files',
+  find: 'watcher = watch(',
+  replace: 'watcher = globalThis.simulated.watch(',
+};
+
 const [scenario, bug] = process.argv.slice(2);
 const patches = [
   ...STATIC_IMPORTS,
   ...(scenario === 'outages' ? [] : SEAMS),
+  ...(scenario === 'scripts' ? [FILE_BACKEND_SEAM] : []),
   ...(bug === undefined ? [] : findBug(bug).patches),
 ];
 installPatches(patches);
@@ -36,6 +43,7 @@ const loaders = {
   rollouts: () => import('./rollouts/scenario.ts'),
   routes: () => import('./routes/scenario.ts'),
   reloads: () => import('./reloads/scenario.ts'),
+  scripts: () => import('./scripts/scenario.ts'),
 };
 const { run } = await loaders[scenario as Scenario]();
 const { STORE_HOST } = await import('./system/store.ts');
@@ -44,18 +52,21 @@ async function runSeed(task: Task): Promise<Outcome> {
   const { seed, trace } = task;
   const journal = new Journal();
   let failure: Outcome['failure'];
+  let output: string | undefined;
   resetPlatform(seed);
   // Skip stack traces unless tracing, because every timeout and failed check creates an error.
   Error.stackTraceLimit = trace ? 10 : 0;
   try {
     // The operator runs on the store's host, so it is never partitioned from the store.
-    await simulate(STORE_HOST, () => run(new Prng(seed), task, journal));
+    await simulate(STORE_HOST, async () => {
+      output = (await run(new Prng(seed), task, journal)) ?? undefined;
+    });
   } catch (error) {
     const isViolation = error instanceof Violation;
     const text = isViolation ? error.message : `error: ${(error as Error).stack}`;
     failure = { checker: isViolation ? error.checker : 'error', message: `at ${formatTime(nowMs())}, ${text}` };
   }
-  return { seed, failure, digest: journal.digest, timeline: trace ? journal.lines : [] };
+  return { seed, failure, digest: journal.digest, timeline: trace ? journal.lines : [], output };
 }
 
 process.on('message', (task: Task) => void runSeed(task).then((outcome) => process.send!(outcome)));

@@ -21,9 +21,17 @@ export type Listener = (toClient: Pipe) => Peer | undefined;
 
 const partitions = new Set<Partition>();
 const listeners = new Map<string, Listener>();
+const fixedLatenciesMs = new Map<string, number>();
+
+/** Makes the outcome of a race between hosts independent of when it begins. */
+export function fixLatency(host: string, latencyMs: number): void {
+  fixedLatenciesMs.set(host, latencyMs);
+}
 
 /** Depends only on the time and the two hosts, so traffic between one pair of hosts does not affect any other. */
 export function computeLatencyMs(from: string, to: string): number {
+  const fixedMs = fixedLatenciesMs.get(from) ?? fixedLatenciesMs.get(to);
+  if (fixedMs !== undefined) return fixedMs;
   let hash = nowMs();
   for (const character of from + to) hash = Math.imul(hash ^ character.charCodeAt(0), 0x9e3779b1) >>> 1;
   return 1 + ((hash >>> 8) % LATENCY_MS_MAX);
@@ -34,6 +42,7 @@ export const findListener = (host: string, port: number): Listener | undefined =
 export function resetNetwork(): void {
   partitions.clear();
   listeners.clear();
+  fixedLatenciesMs.clear();
 }
 
 export function canReach(a: string, b: string): boolean {

@@ -7,8 +7,8 @@ import { Timeline } from '../../cluster/timeline.ts';
 const realImmediate = setImmediate;
 /** Node.js runs pending promise callbacks between immediates, so one turn of the event loop can run many tasks. */
 const TASKS_PER_TURN = 512;
-/** Guards against a loop that prevents virtual time from advancing. A run with 1,000 instances needs over 3 million. */
-const TASKS_MAX = 5_000_000;
+/** Guards against a loop that prevents virtual time from advancing. Three days with two instances need 10 million. */
+const TASKS_MAX = 20_000_000;
 
 let timeline = new Timeline();
 const cpu: { running?: Process } = {};

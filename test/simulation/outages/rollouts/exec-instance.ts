@@ -5,9 +5,11 @@ import { PacedUpdater } from '../../../../exec/config/paced-updater.ts';
 import { sleep } from '../../../../lib/async/wait.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { ENDPOINTS } from '../system/store.ts';
-import { GROUP, Instance, PREFIX } from './instance.ts';
+import { GROUP, Instance } from './instance.ts';
 
 const DRAIN_MS = 1_000;
+/** The default of `--config-timeout`. */
+const START_TIMEOUT_MS = 30_000;
 
 export class ExecInstance extends Instance {
   readonly healthLagMs = 0;
@@ -15,9 +17,17 @@ export class ExecInstance extends Instance {
   /** Mirrors the main loop in exec/supervisor.ts. */
   protected async runWrapper(): Promise<boolean> {
     const client = new Client({ endpoints: ENDPOINTS, author: '' });
-    const settings = { prefixes: [PREFIX], onChange: 'restart', isPaced: true, inherited: {}, fixed: {} } as const;
+    const { prefix, hasCheck, hasSnapshot } = this.options;
+    const settings = {
+      prefixes: [prefix],
+      onChange: 'restart',
+      isPaced: true,
+      startTimeoutMs: START_TIMEOUT_MS,
+      inherited: {},
+      fixed: {},
+    } as const;
     const snapshot = `${SIMULATED_DIRECTORY}/${this.name}.json`;
-    const config = new CommandConfig(client, settings, { instance: this.name, snapshot });
+    const config = new CommandConfig(client, settings, { instance: this.name, ...(hasSnapshot && { snapshot }) });
     const log = this.journal.createLogger(this.name);
     const updater = new PacedUpdater(client, config, { instance: this.name, group: GROUP, policy: this.policy, log });
     let run = new AbortController();
@@ -27,9 +37,10 @@ export class ExecInstance extends Instance {
       updater.stop();
       run.abort();
     };
+    const readValue = () => [updater.environment.VALUE, updater.environment.EXTRA].filter(Boolean).join('+');
     const restart = () => {
       if (this.value === undefined || run.signal.aborted || updater.pendingAction === undefined) return;
-      this.observer.onRestart(this, updater.environment.VALUE!);
+      this.observer.onRestart(this, readValue());
       run.abort();
     };
     const isLoaded = await updater.start(restart).then(
@@ -38,10 +49,11 @@ export class ExecInstance extends Instance {
     );
     for (let isFirst = true; isLoaded && !isStopping; isFirst = false) {
       run = new AbortController();
-      const ended = this.runApplication(updater.environment.VALUE!, isFirst, run.signal, (isHealthy) =>
-        updater.onHealthResult(isHealthy),
-      );
+      const ended = this.runApplication(readValue(), isFirst, run.signal, (isHealthy) => {
+        if (hasCheck) updater.onHealthResult(isHealthy);
+      });
       updater.onStarted();
+      if (!hasCheck) updater.onHealthResult(true);
       await ended;
       if (run.signal.aborted) await sleep(DRAIN_MS);
       this.value = undefined;
