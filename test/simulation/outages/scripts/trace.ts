@@ -69,7 +69,7 @@ export class Trace implements Observer {
     return this.#lines.slice(from).some((line) => line.text.includes(text));
   }
 
-  /** Until the next {@link take}, lines show the time since now, rounded down to `unitMs`. */
+  /** Until the next {@link take}, events show the time since now, rounded down to `unitMs`. */
   showTimes(unitMs: number): void {
     this.#clock = { startMs: nowMs(), unitMs };
   }
@@ -79,7 +79,7 @@ export class Trace implements Observer {
     const clock = this.#clock;
     this.#clock = undefined;
     const lines = this.#lines.splice(0).map(({ atMs, text }) => {
-      if (clock === undefined || atMs < clock.startMs) return text;
+      if (clock === undefined || atMs < clock.startMs || /^(status| )/.test(text)) return text;
       const elapsedMs = atMs - clock.startMs;
       return `[${formatDuration(elapsedMs - (elapsedMs % clock.unitMs))}] ${text}`;
     });
