@@ -125,6 +125,8 @@ export interface PublishedTemplate {
   readonly runs?: Readonly<Record<string, number>>;
   /** Releases that the files should reflect, but for which the template, a check or the reload failed. */
   readonly refuses?: Readonly<Record<string, Rejection>>;
+  /** The prefixes whose canaries the template runs without a change in its resource's files. */
+  readonly unchanged?: readonly string[];
 }
 
 const STATES: readonly unknown[] = ['ok', 'waiting', 'failed'];

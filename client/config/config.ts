@@ -30,7 +30,9 @@ import { validate, validateDecrypted } from './validation.ts';
 
 /** Maximum number of layers. Kept below etcd's limit on operations per transaction. */
 export const LAYERS_MAX = 100;
-/** With releases, each layer takes two operations. */
+/** etcd's default limit on operations per transaction. */
+const OPERATIONS_MAX = 128;
+/** With releases, each layer takes two operations, and so does each prefix that encloses a layer. */
 const RELEASED_LAYERS_MAX = 60;
 /** Debounce window: changes within it are read together and trigger a single update. */
 const SETTLE_MS = 100;
@@ -77,9 +79,9 @@ export interface Evaluation {
   readonly keys: Snapshot;
   /** False if the keys are invalid or were rejected, in which case an earlier value is in use. */
   readonly isCurrent: boolean;
-  /** The prefixes whose canaries are included in the value. */
+  /** The prefixes, among those of `releases`, whose canaries are included in the value. */
   readonly canaries: readonly string[];
-  /** The release that this instance should run, by prefix. */
+  /** The release that this instance should run, by the release's prefix, which may enclose several layers. */
   readonly releases: Readonly<Record<string, number>>;
   /** Reports to the store that this instance is running the value, or why it cannot. */
   report(): void;
@@ -211,7 +213,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     report();
   }
 
-  /** Reports the outcome for an instance that is not running the current value. */
+  /** Reports the outcome for an instance that is not running the current value. `prefix` is that of a release. */
   protected reportOutcome(prefix: string, outcome: Outcome): void {
     this.#releases?.report(prefix, outcome);
   }
@@ -265,9 +267,10 @@ export class Config<T = ConfigTree> extends Live<T> {
     let rejection: Error | undefined;
     for (const running of attempts.filter(({ length }) => length > 0)) {
       const loaded = await releases!.loadCanary(snapshot, running, signal);
+      const unchanged = loaded instanceof Error ? [] : await this.#listUnchanged(snapshot, loaded, running, signal);
       const error = loaded instanceof Error ? loaded : await this.tried(loaded);
       if (error === undefined)
-        return this.#recordEvaluation({ keys: snapshot, isCurrent: true, canaries: running }, rejection);
+        return this.#recordEvaluation({ keys: snapshot, isCurrent: true, canaries: running, unchanged }, rejection);
       rejection ??= error;
     }
     const { stable, reason } = this.#drift ?? {};
@@ -281,14 +284,38 @@ export class Config<T = ConfigTree> extends Live<T> {
     );
   }
 
+  /** Lists the canaries that make no difference to the value, for example because a later layer overrides their keys. */
+  async #listUnchanged(
+    snapshot: Snapshot,
+    loaded: Snapshot,
+    running: readonly string[],
+    signal: AbortSignal,
+  ): Promise<string[]> {
+    const evaluate = async (state: Snapshot | Error): Promise<T | undefined> =>
+      state instanceof Error ? undefined : this.interpret(state).catch(() => undefined);
+    const value = await evaluate(loaded);
+    const unchanged: string[] = [];
+    for (const prefix of value === undefined ? [] : running) {
+      const others = running.filter((other) => other !== prefix);
+      const without = await evaluate(await this.#releases!.loadCanary(snapshot, others, signal));
+      if (isDeepStrictEqual(value, without)) unchanged.push(prefix);
+    }
+    return unchanged;
+  }
+
   /** `rejection` is the reason a canary is not in use, and `keysError` is the reason the current keys are not. */
   #recordEvaluation(
-    used: Omit<Evaluation, 'releases' | 'report'>,
+    { unchanged = [], ...used }: Omit<Evaluation, 'releases' | 'report'> & { unchanged?: readonly string[] },
     rejection: Error | undefined,
     keysError = this.problem,
   ): void {
     const report =
-      this.#releases?.recordOutcome(used.canaries, rejection, keysError, this.#schema !== undefined) ?? (() => {});
+      this.#releases?.recordOutcome(
+        { running: used.canaries, unchanged },
+        rejection,
+        keysError,
+        this.#schema !== undefined,
+      ) ?? (() => {});
     this.noteEvaluation({ ...used, releases: this.#releases?.listExpectedReleases(used.canaries) ?? {}, report });
   }
 
@@ -313,7 +340,8 @@ export class Config<T = ConfigTree> extends Live<T> {
       instances: this.registeredIds,
       restartsAtOnce: this.restartsAtOnce,
     };
-    this.#releases = new ReleaseSubscription(this.#client, this.#prefixes, instance, this.#service);
+    const rangesMax = OPERATIONS_MAX - this.#prefixes.length - this.#schemaPrefixes.length;
+    this.#releases = new ReleaseSubscription(this.#client, this.#prefixes, instance, this.#service, rangesMax);
   }
 
   protected async interpret(snapshot: Snapshot): Promise<T> {

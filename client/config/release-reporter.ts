@@ -2,11 +2,16 @@
  * Reports which releases an application is running; see model/releases/report.ts. Writes only when the report changes.
  */
 import { hostname } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../lib/async/wait.ts';
-import type { Rejection } from '../../model/release-report.ts';
-import type { Outcome } from '../../model/releases/assignment.ts';
 import type { CanaryCandidate } from '../../model/releases/canary.ts';
-import { formatSubscriberKey, type SubscriberReport } from '../../model/releases/report.ts';
+import { selectReads } from '../../model/releases/reads.ts';
+import {
+  formatSubscriberKey,
+  mergeReportParts,
+  type ReportPart,
+  type SubscriberReport,
+} from '../../model/releases/report.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { SubscriberKey } from './subscriber-key.ts';
 
@@ -15,15 +20,17 @@ const JITTER_MS = 2_000;
 
 export type ReportingInstance = CanaryCandidate & Pick<SubscriberReport, 'restartsAtOnce' | 'instances'>;
 
+/** What one configuration object reports, by the prefix of the release. */
+export type ReportParts = ReadonlyMap<string, ReportPart & Pick<SubscriberReport, 'service'>>;
+
 /** One reporter per client and instance name. */
 const reporters = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
 
 export class ReleaseReporter {
   readonly #client: KeyCalls;
   readonly #instance: ReportingInstance;
-  readonly #runningReleases = new Map<string, number>();
-  readonly #rejections = new Map<string, Rejection>();
-  readonly #services = new Map<string, string | undefined>();
+  /** By configuration object. Several can read parts of the same release. */
+  readonly #parts = new Map<object, ReportParts>();
   /** Subscriber keys, by prefix. */
   readonly #subscriberKeys = new Map<string, SubscriberKey>();
   readonly #stop = new AbortController();
@@ -46,25 +53,30 @@ export class ReleaseReporter {
     return reporter;
   }
 
-  update(prefix: string, { runs, rejection }: Outcome, service: string | undefined): void {
-    const previous = this.#serialize(prefix);
-    this.#services.set(prefix, service ?? this.#services.get(prefix));
-    if (runs !== undefined) this.#runningReleases.set(prefix, runs);
-    if (rejection === undefined) this.#rejections.delete(prefix);
-    else this.#rejections.set(prefix, rejection);
-    if (!this.#subscriberKeys.has(prefix)) this.#write(prefix);
-    else if (this.#serialize(prefix) !== previous) void this.#scheduleWrites();
+  /** Replaces everything that `owner` has reported. */
+  update(owner: object, parts: ReportParts): void {
+    const previous = this.#parts.get(owner) ?? new Map();
+    if (isDeepStrictEqual(previous, parts)) return;
+    if (parts.size === 0) this.#parts.delete(owner);
+    else this.#parts.set(owner, parts);
+    const added = [...parts.keys()].filter((prefix) => !this.#subscriberKeys.has(prefix));
+    for (const prefix of added) this.#write(prefix);
+    if (previous.size > 0 || added.length < parts.size) void this.#scheduleWrites();
   }
 
-  async close(): Promise<void> {
-    if (--this.#refCount > 0) return;
+  async close(owner: object): Promise<void> {
+    if (--this.#refCount > 0) return this.update(owner, new Map());
     reporters.get(this.#client)?.delete(this.#instance.name);
     this.#stop.abort();
     await Promise.all(Array.from(this.#subscriberKeys.values(), (key) => key.close()));
   }
 
-  #serialize(prefix: string): string {
-    return JSON.stringify([this.#runningReleases.get(prefix), this.#rejections.get(prefix)]);
+  #merge(prefix: string): (ReportPart & Pick<SubscriberReport, 'service'>) | undefined {
+    const parts = [...this.#parts.values()].flatMap((each) => each.get(prefix) ?? []);
+    if (parts.length === 0) return undefined;
+    const merged = parts.reduce(mergeReportParts);
+    const service = parts.findLast((part) => part.service !== undefined)?.service;
+    return { ...merged, reads: selectReads(merged.reads, prefix), service };
   }
 
   async #scheduleWrites(): Promise<void> {
@@ -79,15 +91,19 @@ export class ReleaseReporter {
   #write(prefix: string): void {
     const { signal } = this.#stop;
     if (signal.aborted) return;
+    const merged = this.#merge(prefix);
+    if (merged === undefined) {
+      void this.#subscriberKeys.get(prefix)?.close();
+      this.#subscriberKeys.delete(prefix);
+      return;
+    }
     const { name, labels, restartsAtOnce, instances } = this.#instance;
     const options = { signal, onDenied: () => this.#warnIfDenied(prefix) };
     const key =
       this.#subscriberKeys.get(prefix) ?? new SubscriberKey(this.#client, formatSubscriberKey(prefix, name), options);
     this.#subscriberKeys.set(prefix, key);
     key.update({
-      runs: this.#runningReleases.get(prefix) ?? 0,
-      rejection: this.#rejections.get(prefix),
-      service: this.#services.get(prefix),
+      ...merged,
       labels,
       node: hostname(),
       restartsAtOnce: restartsAtOnce || undefined,
@@ -99,7 +115,8 @@ export class ReleaseReporter {
   /** An application that uses no releases needs no permission to report. */
   #warnIfDenied(prefix: string): void {
     const key = this.#subscriberKeys.get(prefix);
-    const hasRelease = Boolean(this.#runningReleases.get(prefix) || this.#rejections.get(prefix)?.release);
+    const { runs, rejection } = this.#merge(prefix) ?? {};
+    const hasRelease = Boolean(runs || rejection?.release);
     if (!key?.isDenied || !hasRelease || this.#hasWarned) return;
     this.#hasWarned = true;
     const reason = `permission denied: the user needs readwrite permission on ${key.key}`;

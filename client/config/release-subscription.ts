@@ -1,10 +1,12 @@
 /**
  * Connects `client.config` to model/releases: converts releases into layers and reports which releases the instance is
- * running.
+ * running. A layer belongs to the release on its own prefix or on a prefix that encloses it, so one release can cover
+ * several layers. Unless stated otherwise, a prefix here is that of a release.
  */
 import { byteStringToUtf8, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { createDefaultMessage } from '../../core/wire/binary.ts';
 import { RangeRequest, type ResponseOp } from '../../core/wire/messages.ts';
+import { groupBy } from '../../model/grouping.ts';
 import { belongsToLayer } from '../../model/config/layers.ts';
 import {
   type Assignment,
@@ -18,20 +20,23 @@ import {
 } from '../../model/releases/assignment.ts';
 import type { CanaryCandidate } from '../../model/releases/canary.ts';
 import { describeDeletion, isDeleted } from '../../model/releases/deletion.ts';
-import { formatCanaryKey, formatConfigurationKey } from '../../model/releases/key-layout.ts';
+import { formatCanaryKey, formatConfigurationKey, listAncestors } from '../../model/releases/key-layout.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
-import { parseState } from '../../model/releases/state.ts';
+import { getStableRelease, parseState, type ReleaseState } from '../../model/releases/state.ts';
 import { decodeValues } from '../../model/releases/values.ts';
-import { filterReadable } from '../kv/denial.ts';
-import { prefixRange } from '../kv/key.ts';
+import { filterReadable, ignoreDenial } from '../kv/denial.ts';
+import { keyBytes, prefixRange } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import { ClientStore } from '../kv/model-store.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';
 import { SkippedKeys, warnAboutSkippedKeys } from '../mirror/skipped-keys.ts';
-import { ReleaseReporter, type ReportingInstance } from './release-reporter.ts';
+import { ReleaseReporter, type ReportingInstance, type ReportParts } from './release-reporter.ts';
 
 interface LayerAssignment extends Assignment {
+  /** The layer's own prefix if no release covers it. */
   readonly prefix: string;
+  /** The prefixes of the layers that the release covers. */
+  readonly layers: readonly string[];
   /** The previous stable release, or 0 if there is none. */
   readonly previous: number;
 }
@@ -41,6 +46,13 @@ export interface FallbackRelease {
   readonly state: Snapshot;
   /** The release number for each prefix. */
   readonly runs: ReadonlyMap<string, number>;
+}
+
+/** Which canaries the value includes. */
+export interface CanaryUse {
+  readonly running: readonly string[];
+  /** The running canaries without which the value would be the same. */
+  readonly unchanged: readonly string[];
 }
 
 export class ReleaseSubscription {
@@ -54,25 +66,35 @@ export class ReleaseSubscription {
   readonly #service: string | undefined;
   #ranges: readonly RangeRequest[];
   #assignments: readonly LayerAssignment[] = [];
+  /** Omits the canaries that change nothing here, because they cannot cause a failure. */
   #runningCanaries: readonly LayerAssignment[] = [];
   /** The last canary that passed validation but failed at run time, by prefix. */
   readonly #failedCanaries = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
+  /** The key counts of enclosing prefixes, at the revision of the last read. */
+  readonly #keyCounts = new Map<string, number | undefined>();
+  #reported: ReportParts = new Map();
   #closed: Promise<void> | undefined;
   #lastWarning: string | undefined;
   #fallbackRuns: FallbackRelease['runs'] | undefined;
 
-  /** Without an `instance`, this reports nothing and joins no canary. */
+  /** Without an `instance`, this reports nothing and joins no canary. `rangesMax` limits {@link ranges}. */
   constructor(
     client: KeyCalls,
     prefixes: readonly string[],
     instance: ReportingInstance | undefined,
     service: string | undefined,
+    rangesMax: number,
   ) {
     this.#service = service;
-    this.#ranges = prefixes.map((prefix) => ({
-      ...createDefaultMessage(RangeRequest),
-      ...prefixRange(CONFIGURATIONS_PREFIX + prefix),
-    }));
+    // Single keys, because an ancestor's range also holds the records of unrelated configurations.
+    const ancestors = [...new Set(prefixes.flatMap(listAncestors))]
+      .filter((ancestor) => !prefixes.some((prefix) => ancestor.startsWith(prefix)))
+      .slice(0, Math.floor((rangesMax - prefixes.length) / 2))
+      .flatMap((ancestor) => [formatConfigurationKey(ancestor), formatCanaryKey(ancestor)]);
+    this.#ranges = [
+      ...prefixes.map((prefix) => prefixRange(CONFIGURATIONS_PREFIX + prefix)),
+      ...ancestors.map((key) => ({ key: keyBytes(key) })),
+    ].map((range) => ({ ...createDefaultMessage(RangeRequest), ...range }));
     this.#client = client;
     this.#prefixes = prefixes;
     this.#instance = instance;
@@ -85,7 +107,8 @@ export class ReleaseSubscription {
   }
 
   /**
-   * Drops the layers whose releases the user cannot read, such as a shared layer. Returns false if no layers remain.
+   * Drops the releases that the user cannot read, such as those of a shared layer or an ancestor. Returns false if none
+   * remain.
    */
   async dropDeniedLayers(signal: AbortSignal): Promise<boolean> {
     this.#ranges = await filterReadable(this.#client, this.#ranges, { signal });
@@ -96,7 +119,7 @@ export class ReleaseSubscription {
     const pairs = responses.flatMap(({ response_range }) => response_range?.kvs ?? []);
     const records = new Map(pairs.map(({ key, value }) => [key, toByteString(value)]));
     const invalid = new Set<string>();
-    this.#assignments = this.#prefixes.map((prefix) => {
+    const readState = (prefix: string): ReleaseState => {
       const bytes = utf8ToByteString(prefix);
       const { state, invalidKeys } = parseState(
         bytes,
@@ -104,9 +127,16 @@ export class ReleaseSubscription {
         records.get(formatCanaryKey(bytes)),
       );
       for (const key of invalidKeys) invalid.add(key);
+      return state;
+    };
+    const findRelease = (layer: string): string =>
+      [...listAncestors(layer), layer].findLast((prefix) => getStableRelease(readState(prefix)) > 0) ?? layer;
+    this.#assignments = Array.from(groupBy(this.#prefixes, findRelease), ([prefix, layers]) => {
+      const state = readState(prefix);
       const previous = state.kind === 'unreleased' ? 0 : state.record.previous;
-      return { ...assignRelease(state, this.#instance), prefix, previous };
+      return { ...assignRelease(state, this.#instance), prefix, layers, previous };
     });
+    this.#keyCounts.clear();
     this.#skippedKeys.replace(invalid, 'not a valid release record');
   }
 
@@ -116,12 +146,13 @@ export class ReleaseSubscription {
   }
 
   /** Returns an error for the first released prefix that has lost all its keys. */
-  async findDeletion({ layers }: Snapshot, signal: AbortSignal): Promise<Error | undefined> {
+  async findDeletion({ revision, layers }: Snapshot, signal: AbortSignal): Promise<Error | undefined> {
     for (const { prefix, stable } of this.#assignments) {
       // A layer omits the keys of the layers that are nested in it.
       const nested = layers.filter((layer) => layer.prefix.startsWith(prefix));
-      const keyCount = nested.reduce((sum, { values }) => sum + Object.keys(values).length, 0);
-      if (stable === 0 || keyCount > 0) continue;
+      if (stable === 0 || nested.some(({ values }) => Object.keys(values).length > 0)) continue;
+      const keyCount = this.#prefixes.includes(prefix) ? 0 : await this.#countKeys(prefix, revision, signal);
+      if (keyCount !== 0) continue;
       const record = await loadRelease(new ClientStore(this.#client, { signal }), utf8ToByteString(prefix), stable);
       if (!('why' in record) && isDeleted(keyCount, record))
         return new Error(describeDeletion({ prefix, release: stable }));
@@ -131,38 +162,46 @@ export class ReleaseSubscription {
 
   /** Returns the snapshot with the canaries for `prefixes` applied, or an error if they cannot be loaded. */
   async loadCanary(snapshot: Snapshot, prefixes: readonly string[], signal: AbortSignal): Promise<Snapshot | Error> {
-    const layers = [...snapshot.layers];
-    for (const [i, { prefix, canary }] of this.#assignments.entries()) {
+    let result = snapshot;
+    for (const assignment of this.#assignments) {
+      const { prefix, canary } = assignment;
       if (canary === undefined || !prefixes.includes(prefix)) continue;
       const failed = this.#failedCanaries.get(prefix);
       if (failed?.release === canary) return failed.reason;
-      const layer = await this.#applyCanary({ prefix, values: layers[i]!.values }, canary, signal);
-      if (layer instanceof Error) return layer;
-      layers[i] = layer;
+      const layers = await this.#applyCanary(snapshot, assignment, canary, signal);
+      if (layers instanceof Error) return layers;
+      result = replaceLayers(result, layers);
     }
-    return { revision: snapshot.revision, layers };
+    return result;
   }
 
   /**
    * Returns fallbacks in order of preference: the stable releases, then each prefix rolled back individually, then all
    * prefixes rolled back.
    */
-  async loadFallbacks({ revision, layers }: Snapshot, signal: AbortSignal): Promise<FallbackRelease[]> {
-    const load = async (prefix: string, release: number) => {
-      const layer = release === 0 ? undefined : await this.#loadLayer(prefix, release, signal);
-      return layer === undefined || layer instanceof Error ? undefined : { release, layer };
+  async loadFallbacks(snapshot: Snapshot, signal: AbortSignal): Promise<FallbackRelease[]> {
+    const load = async (assignment: LayerAssignment, release: number) => {
+      const layers = release === 0 ? undefined : await this.#loadLayers(assignment, release, signal);
+      return layers && { release, layers };
     };
     const found = await Promise.all(
-      this.#assignments.map(async ({ prefix, stable, previous }, i) => ({
-        stable: (await load(prefix, stable)) ?? { release: 0, layer: layers[i]! },
-        previous: await load(prefix, previous),
+      this.#assignments.map(async (assignment) => ({
+        prefix: assignment.prefix,
+        stable: (await load(assignment, assignment.stable)) ?? { release: 0, layers: [] },
+        previous: await load(assignment, assignment.previous),
       })),
     );
     if (found.every(({ stable, previous }) => stable.release === 0 && previous === undefined)) return [];
     const build = (isRolledBack: (i: number) => boolean): FallbackRelease => {
       const chosen = found.map(({ stable, previous }, i) => (isRolledBack(i) ? (previous ?? stable) : stable));
-      const runs = new Map(chosen.map(({ release, layer }) => [layer.prefix, release]));
-      return { state: { revision, layers: layers.map((layer, i) => chosen[i]?.layer ?? layer) }, runs };
+      const runs = new Map(chosen.map(({ release }, i) => [found[i]!.prefix, release]));
+      return {
+        state: replaceLayers(
+          snapshot,
+          chosen.flatMap(({ layers }) => layers),
+        ),
+        runs,
+      };
     };
     const single = found.flatMap(({ previous }, at) => (previous === undefined ? [] : [build((i) => i === at)]));
     return [build(() => false), ...single, ...(single.length > 1 ? [build(() => true)] : [])];
@@ -173,7 +212,7 @@ export class ReleaseSubscription {
     this.#fallbackRuns = runs;
   }
 
-  /** Returns false if no canary is in use. */
+  /** Returns false if no canary has changed the value. */
   rejectRunningCanaries(reason: Error): boolean {
     for (const { prefix, canary } of this.#runningCanaries)
       this.#failedCanaries.set(prefix, { release: canary, reason });
@@ -183,27 +222,32 @@ export class ReleaseSubscription {
   /**
    * Records the outcome and returns a function that reports it.
    *
-   * - `running`: the canaries in use.
-   * - `rejection`: why the other canaries are not in use.
+   * - `rejection`: why canaries other than the running ones are not in use.
    * - `keysError`: why the current keys cannot be used.
    * - `mayQuote`: whether these errors can contain values.
    */
   recordOutcome(
-    running: readonly string[],
+    { running, unchanged }: CanaryUse,
     rejection: Error | undefined,
     keysError: Error | undefined,
     mayQuote: boolean,
   ): () => void {
-    this.#runningCanaries = this.#assignments.filter(({ prefix }) => running.includes(prefix));
+    this.#runningCanaries = this.#assignments.filter(
+      ({ prefix }) => running.includes(prefix) && !unchanged.includes(prefix),
+    );
+    const own = this.#assignments.find(({ layers }) => layers.includes(this.#prefixes.at(-1)!));
     const outcomes = this.#assignments.map((assignment) => {
       const { prefix, canary } = assignment;
       const canaryError = running.includes(prefix) ? undefined : rejection;
       const error = canary !== undefined && canaryError === undefined ? undefined : keysError?.message;
-      const isShared = mayQuote && !isSameApplication(prefix, this.#prefixes.at(-1)!);
+      const isShared = mayQuote && !isSameApplication(prefix, own!.prefix);
       if (isShared && canary !== undefined && canaryError !== undefined) this.#warn(canaryError.message);
       const show = (reason: string | undefined): string | undefined => (isShared ? reason && REDACTED_REASON : reason);
       const outcome = buildOutcome(assignment, { canaryError: show(canaryError?.message), error: show(error) });
-      return [prefix, { ...outcome, runs: outcome.runs ?? this.#fallbackRuns?.get(prefix) }] as const;
+      return [
+        prefix,
+        { ...outcome, runs: outcome.runs ?? this.#fallbackRuns?.get(prefix), isUnchanged: unchanged.includes(prefix) },
+      ] as const;
     });
     this.#fallbackRuns = undefined;
     return () => {
@@ -218,12 +262,20 @@ export class ReleaseSubscription {
     return Object.fromEntries(this.#assignments.map((assignment) => [assignment.prefix, findExpected(assignment)]));
   }
 
-  report(prefix: string, outcome: Outcome): void {
-    this.#reporter?.update(prefix, outcome, this.#service);
+  /** Also ends the reports on prefixes that a layer no longer belongs to, as after the first enclosing release. */
+  report(prefix: string, { runs, rejection, isUnchanged }: Outcome): void {
+    const reads = this.#assignments.find((each) => each.prefix === prefix)?.layers;
+    if (reads === undefined || this.#closed !== undefined) return;
+    const last = this.#reported.get(prefix);
+    const unchanged = (runs === undefined ? last?.unchanged : isUnchanged) || undefined;
+    const part = { runs: runs ?? last?.runs ?? 0, rejection, service: this.#service, reads, unchanged };
+    const kept = [...this.#reported].filter(([other]) => this.#assignments.some((each) => each.prefix === other));
+    this.#reported = new Map(kept).set(prefix, part);
+    this.#reporter?.update(this, this.#reported);
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#reporter?.close() ?? Promise.resolve();
+    this.#closed ??= this.#reporter?.close(this) ?? Promise.resolve();
     return this.#closed;
   }
 
@@ -232,32 +284,70 @@ export class ReleaseSubscription {
     this.#lastWarning = reason;
   }
 
-  async #applyCanary({ prefix, values }: Layer, release: number, signal: AbortSignal): Promise<Layer | Error> {
+  /** Resolves with undefined if the user may not read the whole prefix. */
+  async #countKeys(prefix: string, revision: number, signal: AbortSignal): Promise<number | undefined> {
+    if (!this.#keyCounts.has(prefix)) {
+      const request = { ...prefixRange(prefix), revision, count_only: true };
+      this.#keyCounts.set(prefix, (await this.#client.range(request, { signal }).catch(ignoreDenial))?.count);
+    }
+    return this.#keyCounts.get(prefix);
+  }
+
+  /** Returns the key's name in the layer, or undefined if the key is not part of that layer. */
+  #findName(bytes: string, layer: string): string | undefined {
+    const key = byteStringToUtf8(bytes);
+    return key.startsWith(layer) && belongsToLayer(key, layer, this.#prefixes) ? key.slice(layer.length) : undefined;
+  }
+
+  async #applyCanary(
+    snapshot: Snapshot,
+    { prefix, layers }: LayerAssignment,
+    release: number,
+    signal: AbortSignal,
+  ): Promise<Layer[] | Error> {
     const changes = await loadCanaryChanges(
       new ClientStore(this.#client, { signal }),
       utf8ToByteString(prefix),
       release,
     );
     if ('why' in changes) return new Error(`${prefix}: ${changes.why}`);
-    const options = new Map(Object.entries(values));
-    for (const [bytes, { before, value }] of changes) {
-      const key = byteStringToUtf8(bytes);
-      const name = key.slice(prefix.length);
-      if (!belongsToLayer(key, prefix, this.#prefixes) || options.get(name) !== (before && byteStringToUtf8(before)))
-        continue;
-      if (value === undefined) options.delete(name);
-      else options.set(name, byteStringToUtf8(value));
-    }
-    return { prefix, values: Object.fromEntries(options) };
+    return snapshot.layers
+      .filter((layer) => layers.includes(layer.prefix))
+      .map((layer) => {
+        const options = new Map(Object.entries(layer.values));
+        for (const [key, { before, value }] of changes) {
+          const name = this.#findName(key, layer.prefix);
+          if (name === undefined || options.get(name) !== (before && byteStringToUtf8(before))) continue;
+          if (value === undefined) options.delete(name);
+          else options.set(name, byteStringToUtf8(value));
+        }
+        return { prefix: layer.prefix, values: Object.fromEntries(options) };
+      });
   }
 
-  async #loadLayer(prefix: string, release: number, signal: AbortSignal): Promise<Layer | Error> {
+  /** Resolves with undefined if the release is unreadable. */
+  async #loadLayers(
+    { prefix, layers }: LayerAssignment,
+    release: number,
+    signal: AbortSignal,
+  ): Promise<Layer[] | undefined> {
     const bytes = utf8ToByteString(prefix);
     const loaded = await loadRelease(new ClientStore(this.#client, { signal }), bytes, release);
-    if ('why' in loaded) return new Error(`${prefix}: ${loaded.why}`);
-    const options = Array.from(decodeValues(loaded, bytes), ([key, value]) => [byteStringToUtf8(key), value] as const)
-      .filter(([key]) => belongsToLayer(key, prefix, this.#prefixes))
-      .map(([key, value]) => [key.slice(prefix.length), byteStringToUtf8(value)]);
-    return { prefix, values: Object.fromEntries(options) };
+    if ('why' in loaded) return undefined;
+    const pairs = [...decodeValues(loaded, bytes)];
+    return layers.map((layer) => {
+      const options = pairs.flatMap(([key, value]) => {
+        const name = this.#findName(key, layer);
+        return name === undefined ? [] : [[name, byteStringToUtf8(value)] as const];
+      });
+      return { prefix: layer, values: Object.fromEntries(options) };
+    });
   }
+}
+
+function replaceLayers({ revision, layers }: Snapshot, replacements: readonly Layer[]): Snapshot {
+  return {
+    revision,
+    layers: layers.map((layer) => replacements.find(({ prefix }) => prefix === layer.prefix) ?? layer),
+  };
 }

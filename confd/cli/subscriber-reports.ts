@@ -3,7 +3,14 @@
  */
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
-import { formatSubscriberKey, hasUnverifiedReload, type SubscriberReport } from '../../model/releases/report.ts';
+import { selectReads } from '../../model/releases/reads.ts';
+import {
+  formatSubscriberKey,
+  hasUnverifiedReload,
+  mergeReportParts,
+  type ReportPart,
+  type SubscriberReport,
+} from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import { hashIdentity } from './renderer-identity.ts';
 
@@ -24,17 +31,19 @@ export class SubscriberReports {
   }
 
   update(templates: readonly PublishedTemplate[]): void {
-    const merged = new Map<string, Pick<SubscriberReport, 'runs' | 'rejection' | 'unconfirmed'>>();
+    const merged = new Map<string, ReportPart>();
     for (const template of templates) {
       const { runs = {}, refuses = {} } = template;
       for (const prefix of Object.keys({ ...runs, ...refuses })) {
-        const [own, other] = [{ runs: runs[prefix] ?? 0, rejection: refuses[prefix] }, merged.get(prefix)];
-        const isNewer = (own.rejection?.release ?? -1) > (other?.rejection?.release ?? -1);
-        merged.set(prefix, {
-          runs: Math.min(own.runs, other?.runs ?? own.runs),
-          rejection: (isNewer ? own : other)?.rejection,
-          unconfirmed: hasUnverifiedReload(template) || other?.unconfirmed,
-        });
+        const own = {
+          runs: runs[prefix] ?? 0,
+          rejection: refuses[prefix],
+          unconfirmed: hasUnverifiedReload(template) || undefined,
+          reads: template.reads,
+          unchanged: template.unchanged?.includes(prefix) || undefined,
+        };
+        const other = merged.get(prefix);
+        merged.set(prefix, other === undefined ? own : mergeReportParts(other, own));
       }
     }
     for (const [prefix, key] of this.#keys) {
@@ -47,7 +56,7 @@ export class SubscriberReports {
         this.#keys.get(prefix) ??
         new SubscriberKey(this.#client, formatSubscriberKey(prefix, this.#node, this.#identity));
       this.#keys.set(prefix, key);
-      key.update({ ...report, labels: this.#labels, node: this.#node });
+      key.update({ ...report, reads: selectReads(report.reads, prefix), labels: this.#labels, node: this.#node });
     }
   }
 

@@ -51,6 +51,7 @@ export class CanaryOverlay {
   readonly #log: Logger;
   readonly #stopped = new AbortController();
   readonly #listeners = new Set<() => void>();
+  readonly #startListeners = new Set<(prefix: string, release: number) => void>();
   readonly #states = new Map<string, AssignmentState>();
   #records: RecordListing['records'] = new Map();
   readonly #skippedKeys = new SkippedKeys(({ key, count }) => {
@@ -105,6 +106,11 @@ export class CanaryOverlay {
 
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
+  }
+
+  /** `listener` is called before the templates see a canary's values. */
+  onCanaryStart(listener: (prefix: string, release: number) => void): void {
+    this.#startListeners.add(listener);
   }
 
   /** With `awaitsNewScopes`, the assignments are unknown again until the records of the added scopes are read. */
@@ -227,6 +233,9 @@ export class CanaryOverlay {
       this.#states.set(prefix, { ...state, canaryError: loaded.why });
       return;
     }
+    const last = this.#states.get(prefix);
+    const isRunning = last !== undefined && isOverlaid(last) && last.canary === release;
+    if (!isRunning) for (const listener of this.#startListeners) listener(prefix, release);
     this.#states.set(prefix, state);
     this.#log.info({ prefix, release }, 'running a canary release');
     const toText = (bytes: ByteString | undefined) =>

@@ -259,6 +259,11 @@ export class ResourceSet {
     });
   }
 
+  /** Identifies the content of each file's last render. */
+  get outputVersions(): (string | undefined)[] {
+    return this.#units.map(({ output }) => output?.version);
+  }
+
   /** Describes each template for `--publish`. `directory` contains the resource files. */
   describe(
     directory: string,

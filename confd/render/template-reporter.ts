@@ -6,6 +6,7 @@ import type { DeletedPrefixes } from '../keys/deleted-prefixes.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
 import { resolveResourceDir } from '../resources/conf-directory.ts';
 import type { ActiveResources, GroupedResource } from './active-resources.ts';
+import { CanaryEffects } from './canary-effects.ts';
 import { withFileErrors } from './publication.ts';
 import { ReleaseReports, type RenderProgress } from './release-reports.ts';
 import type { RendererOptions, StatusPublisher } from './renderer-options.ts';
@@ -18,6 +19,7 @@ export class TemplateReporter {
   readonly #directory: string;
   readonly #publisher: StatusPublisher | undefined;
   readonly #isBrief: boolean;
+  readonly #effects = new CanaryEffects();
   #releases: CanaryOverlay | undefined;
   #reports: ReleaseReports | undefined;
 
@@ -37,6 +39,9 @@ export class TemplateReporter {
   trackReleases(releases: CanaryOverlay, deletedPrefixes: DeletedPrefixes | undefined): void {
     this.#releases = releases;
     this.#reports = new ReleaseReports(releases, deletedPrefixes);
+    releases.onCanaryStart((prefix, release) => {
+      for (const { set } of this.#resources.entries) this.#effects.noteStart(set, prefix, release);
+    });
   }
 
   publish(): void {
@@ -68,11 +73,16 @@ export class TemplateReporter {
 
   /** Describes every template for `--publish`. */
   #describe(): PublishedTemplate[] {
+    const isCanary = (prefix: string): boolean =>
+      this.#releases?.assignments.some((each) => each.prefix === prefix && each.canary !== undefined) ?? false;
     const templates = this.#resources.entries.flatMap((entry) =>
-      this.#listTemplates([entry]).map(
-        ([template, progress]) =>
-          this.#reports?.describe(template, progress, findRunningReleases(entry.set)) ?? template,
-      ),
+      this.#listTemplates([entry]).map(([template, progress]) => {
+        const report = this.#reports?.describe(template, progress, findRunningReleases(entry.set)) ?? template;
+        const unchanged = this.#effects
+          .listUnchanged(entry.set, report.runs ?? {}, progress === 'done')
+          .filter(isCanary);
+        return unchanged.length === 0 ? report : { ...report, unchanged };
+      }),
     );
     return withFileErrors(templates, this.#directory, this.#definitions.errors, this.#isBrief);
   }

@@ -41,6 +41,8 @@ function describeError({ prefix, problem }: ReleaseError): string {
       return t('A canary requires a stable release. Publish one first.');
     case 'no-subscribers':
       return t('No instances are subscribed to {prefix}.', name);
+    case 'no-readers':
+      return t('A canary would prove nothing: none of its instances reads a key that the release changes.');
     case 'no-match':
       return t('No instances match {label}.', { label: problem.label });
   }

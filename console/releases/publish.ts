@@ -56,7 +56,8 @@ export function publishEdits(
       return validatePublication(configuration, changes, publication);
     }
     const release = getNextRelease(configuration);
-    const selection = selectCanaries(selector, configuration.prefix, release, findSubscribers(configuration));
+    const keys = changes.map(({ key }) => key);
+    const selection = selectCanaries(selector, configuration.prefix, release, findSubscribers(configuration), keys);
     return validatePublication(configuration, changes, prepareCanary(configuration, draft, selection));
   });
 }

@@ -77,6 +77,8 @@ export interface Outcome {
   /** Undefined if the instance keeps running its previous release. */
   readonly runs: number | undefined;
   readonly rejection: Rejection | undefined;
+  /** Set if `runs` is a canary that does not change the instance's output. */
+  readonly isUnchanged?: boolean;
 }
 
 export function buildOutcome({ stable, canary }: Assignment, { canaryError, error }: Attempt): Outcome {

@@ -5,6 +5,7 @@
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { sha256 } from '../sha256.ts';
 import { ReleaseError } from './errors.ts';
+import { type Reads, readsAnyKey } from './reads.ts';
 import type { CanaryRecord } from './release.ts';
 
 /** An application or a renderer. */
@@ -51,15 +52,21 @@ export function parseSelector(text: string): CanarySelector | undefined {
   return label === undefined ? undefined : { kind: 'label', label, value };
 }
 
-/** Selects at least one instance, or throws a ReleaseError. */
+/**
+ * Selects at least one instance that reads one of `changedKeys`, or throws a ReleaseError. The rule may also match other
+ * instances, for which the canary changes nothing; they are not counted.
+ */
 export function selectCanaries(
   selector: CanarySelector,
   prefix: ByteText,
   release: number,
-  instances: readonly CanaryCandidate[],
+  subscribers: readonly (CanaryCandidate & { readonly reads?: Reads })[],
+  changedKeys: readonly ByteText[],
 ): CanarySelection {
+  if (subscribers.length === 0) throw new ReleaseError(prefix, { kind: 'no-subscribers' });
+  const instances = subscribers.filter(({ reads }) => readsAnyKey(reads, changedKeys));
   const total = instances.length;
-  if (total === 0) throw new ReleaseError(prefix, { kind: 'no-subscribers' });
+  if (total === 0) throw new ReleaseError(prefix, { kind: 'no-readers' });
   const select = (canary: CanaryRecord): CanarySelection => {
     const names = instances.filter((instance) => isCanary(canary, prefix, instance)).map(({ name }) => name);
     return { canary, names, size: `${names.length} of ${total}` };
@@ -68,7 +75,9 @@ export function selectCanaries(
     const { label, value } = selector;
     const selection = select({ release, labels: { [label]: value } });
     if (selection.names.length > 0) return selection;
-    throw new ReleaseError(prefix, { kind: 'no-match', label: `${label}=${value}`, subscribers: total });
+    if (subscribers.some((subscriber) => isCanary(selection.canary, prefix, subscriber)))
+      throw new ReleaseError(prefix, { kind: 'no-readers', label: `${label}=${value}` });
+    throw new ReleaseError(prefix, { kind: 'no-match', label: `${label}=${value}`, subscribers: subscribers.length });
   }
   const count = selector.kind === 'count' ? selector.amount : Math.ceil((total * selector.amount) / 100);
   const hashes = instances.map(({ name }) => hashInstance(prefix, release, name)).sort();

@@ -11,6 +11,8 @@ export type ReleaseProblem =
   | { readonly kind: 'interrupted'; readonly written: number; readonly changes: number }
   | { readonly kind: 'no-stable-release' }
   | { readonly kind: 'no-subscribers' }
+  /** None of the instances, or of those with `label`, reads a key that the canary changes. */
+  | { readonly kind: 'no-readers'; readonly label?: string }
   | { readonly kind: 'no-match'; readonly label: string; readonly subscribers: number };
 
 export class ReleaseError extends Error {

@@ -88,6 +88,11 @@ export class ReleaseReader {
     return [...recorded, ...[...new Set(released)].filter((prefix) => prefix !== '' && !overlaps(prefix))].sort();
   }
 
+  /** Returns the configuration that `prefix` lies inside, or else `prefix`. Skips those that the user may not read. */
+  async resolvePrefix(prefix: ByteText): Promise<ByteText> {
+    return (await this.#readAncestors(prefix)).find(({ isReleased }) => isReleased)?.prefix ?? prefix;
+  }
+
   /** Reads the state as instances see it, in a single request. */
   async readState(prefix: ByteText): Promise<StoredState> {
     const { entries, revision } = await this.#store.get([formatConfigurationKey(prefix), formatCanaryKey(prefix)]);
@@ -231,17 +236,23 @@ export class ReleaseReader {
 
   /** Throws if another configuration contains this one or is nested in it. Returns the ancestors that it could check. */
   async #checkNesting(prefix: ByteText): Promise<ByteText[]> {
-    const ancestors = listAncestors(prefix);
-    // One request per ancestor: a deep prefix can have more ancestors than a transaction allows operations.
-    const lookups = await Promise.all(
-      ancestors.map((other) => readIfPermitted(this.#store, this.#store.get([formatConfigurationKey(other)]))),
-    );
-    const outer = lookups.flatMap((lookup) => lookup?.entries[0]?.key ?? []);
+    const ancestors = await this.#readAncestors(prefix);
     const own = [formatConfigurationKey(prefix), formatCanaryKey(prefix)];
     const inner = (await this.#listKeys(formatConfigurationKey(prefix), 0)).filter((key) => !own.includes(key));
-    const other = (outer[0] ?? inner[0])?.slice(CONFIGURATIONS_PREFIX.length);
+    const other =
+      ancestors.find(({ isReleased }) => isReleased)?.prefix ?? inner[0]?.slice(CONFIGURATIONS_PREFIX.length);
     if (other !== undefined) throw new ReleaseError(prefix, { kind: 'overlap', other });
-    return ancestors.filter((_, index) => lookups[index] !== undefined);
+    return ancestors.map((ancestor) => ancestor.prefix);
+  }
+
+  /** Omits the ancestors whose records the user may not read. */
+  async #readAncestors(prefix: ByteText): Promise<{ prefix: ByteText; isReleased: boolean }[]> {
+    // One request per ancestor: a deep prefix can have more ancestors than a transaction allows operations.
+    const lookups = listAncestors(prefix).map(async (other) => {
+      const lookup = await readIfPermitted(this.#store, this.#store.get([formatConfigurationKey(other)]));
+      return lookup === undefined ? [] : [{ prefix: other, isReleased: lookup.entries[0] !== undefined }];
+    });
+    return (await Promise.all(lookups)).flat();
   }
 
   async #listKeys(prefix: ByteText, revision: number): Promise<ByteText[]> {

@@ -5,6 +5,7 @@
 import { isOptionalString, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { isRejection, type Rejection } from '../release-report.ts';
 import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
+import { mergeReads, type Reads } from './reads.ts';
 
 export { SUBSCRIBERS_PREFIX };
 
@@ -23,6 +24,23 @@ export interface SubscriberReport {
   readonly unconfirmed?: boolean | undefined;
   /** The IDs of the registered instances that the report covers, if the reporter knows them. */
   readonly instances?: readonly string[] | undefined;
+  readonly reads?: Reads;
+  /** Set if `runs` is a canary that does not change the instance's output. */
+  readonly unchanged?: boolean | undefined;
+}
+
+/** What one template, or one `client.config` call, contributes to its instance's report. */
+export type ReportPart = Pick<SubscriberReport, 'runs' | 'rejection' | 'unconfirmed' | 'reads' | 'unchanged'>;
+
+/** An instance runs a release once all its parts do. The newest rejection wins, so that a canary's is never hidden. */
+export function mergeReportParts(a: ReportPart, b: ReportPart): ReportPart {
+  return {
+    runs: Math.min(a.runs, b.runs),
+    rejection: ((b.rejection?.release ?? -1) > (a.rejection?.release ?? -1) ? b : a).rejection,
+    unconfirmed: a.unconfirmed || b.unconfirmed,
+    reads: mergeReads(a.reads, b.reads),
+    unchanged: a.unchanged && b.unchanged,
+  };
 }
 
 /** Whether a template's service may have rejected its file without the renderer noticing. */
@@ -39,13 +57,13 @@ export function formatSubscriberKey(prefix: string, name: string, identity?: str
 /** Returns undefined for an invalid record. */
 export function parseSubscriberReport(text: string): SubscriberReport | undefined {
   const fields = parseObjectOrEmpty(text);
-  const { runs, rejection, labels, process, node, service, instances = [] } = fields;
+  const { runs, rejection, labels, process, node, service, instances = [], reads = [] } = fields;
   const isValid =
     typeof runs === 'number' &&
     (rejection === undefined || isRejection(rejection)) &&
     isRecordOf(labels, isString) &&
     [process, node].every(isString) &&
     isOptionalString(service) &&
-    isStringList(instances);
+    [instances, reads].every(isStringList);
   return isValid ? (fields as unknown as SubscriberReport) : undefined;
 }

@@ -4,12 +4,13 @@
  */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { append } from '../grouping.ts';
-import { parseObjectOrEmpty } from '../json.ts';
+import { isStringList, parseObjectOrEmpty } from '../json.ts';
 import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
 import { decodeName, parsePublisherNode } from '../renderer-report.ts';
 import type { StoreEntry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type CanaryCandidate, isCanary } from './canary.ts';
+import { mergeReads, type Reads, selectReads } from './reads.ts';
 import { hasUnverifiedReload, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
 
@@ -31,6 +32,9 @@ export interface InstanceReport extends CanaryCandidate, ReleaseReport {
   readonly entry: Pick<StoreEntry, 'key' | 'modRevision'>;
   readonly reporter: Reporter;
   readonly isUnconfirmed?: boolean;
+  readonly reads?: Reads;
+  /** The prefixes whose canaries it runs without a change in its output. */
+  readonly unchanged?: readonly string[];
 }
 
 export interface Subscriber extends CanaryCandidate {
@@ -44,6 +48,9 @@ export interface Subscriber extends CanaryCandidate {
   readonly reporters: readonly Reporter[];
   /** Whether any of its programs only gets a reload that nothing confirms. */
   readonly isUnconfirmed?: boolean;
+  readonly reads?: Reads;
+  /** Whether it runs a canary that does not change its output. */
+  readonly isUnchanged?: boolean;
 }
 
 /** Parses an entry under {@link SUBSCRIBERS_PREFIX}, or a template's report. Returns undefined for an invalid record. */
@@ -67,13 +74,13 @@ export function parseReport({ key, value, modRevision, leaseId = 0n }: StoreEntr
 
 type ReportContent = CanaryCandidate &
   ReleaseReport &
-  Pick<InstanceReport, 'isUnconfirmed'> &
+  Pick<InstanceReport, 'isUnconfirmed' | 'reads' | 'unchanged'> &
   Partial<Pick<Reporter, 'process' | 'node' | 'service' | 'restartsAtOnce' | 'instances'>>;
 
 function parseScopedReport(path: string, text: string): ReportContent | undefined {
   const report = parseSubscriberReport(text);
   if (report === undefined) return undefined;
-  const { runs, rejection, labels, process, node, service, instances, unconfirmed } = report;
+  const { runs, rejection, labels, process, node, service, instances, unconfirmed, reads, unchanged } = report;
   const end = path.lastIndexOf('/') + 1;
   const prefix = path.slice(SUBSCRIBERS_PREFIX.length, end);
   const name = decodeName(path.slice(end).replace(/@.*/s, ''));
@@ -89,17 +96,26 @@ function parseScopedReport(path: string, text: string): ReportContent | undefine
     restartsAtOnce: report.restartsAtOnce === true,
     ...(instances && { instances }),
     ...(unconfirmed === true && { isUnconfirmed: true }),
+    ...(reads && { reads }),
+    ...(unchanged === true && { unchanged: [prefix] }),
   };
 }
 
 function parseTemplateReport(path: string, text: string): ReportContent | undefined {
   const fields = parseObjectOrEmpty(text);
   // A renderer omits empty fields.
-  const { runs = {}, refuses = {} } = fields;
+  const { runs = {}, refuses = {}, reads, unchanged } = fields;
   const report = parseReleaseReport(runs, refuses);
   if (report === undefined) return undefined;
   const isUnconfirmed = hasUnverifiedReload(fields);
-  return { ...report, name: parsePublisherNode(path), labels: {}, ...(isUnconfirmed && { isUnconfirmed }) };
+  return {
+    ...report,
+    name: parsePublisherNode(path),
+    labels: {},
+    ...(isUnconfirmed && { isUnconfirmed }),
+    ...(isStringList(reads) && { reads }),
+    ...(isStringList(unchanged) && { unchanged }),
+  };
 }
 
 /** Groups reports by each configuration prefix that they mention. */
@@ -119,7 +135,7 @@ export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceR
   const prefix = decodeUtf8(state.prefix);
   if (prefix === undefined) return [];
   const byName = new Map<string, SubscriberPart>();
-  for (const { name, labels, runs, refuses, entry, reporter, isUnconfirmed } of reports) {
+  for (const { name, labels, runs, refuses, entry, reporter, isUnconfirmed, reads, unchanged } of reports) {
     if (runs[prefix] === undefined && refuses[prefix] === undefined) continue;
     const part = {
       name,
@@ -129,6 +145,8 @@ export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceR
       entry,
       reporters: [reporter],
       ...(isUnconfirmed && { isUnconfirmed }),
+      reads: selectReads(reads, prefix),
+      ...(unchanged?.includes(prefix) && { isUnchanged: true }),
     };
     const other = byName.get(name);
     byName.set(name, other === undefined ? part : mergeParts(part, other));
@@ -157,6 +175,8 @@ function mergeParts(a: SubscriberPart, b: SubscriberPart): SubscriberPart {
     labels,
     reporters,
     runs: Math.min(a.runs, b.runs),
+    reads: mergeReads(a.reads, b.reads),
+    ...((a.isUnchanged || b.isUnchanged) && { isUnchanged: a.isUnchanged === b.isUnchanged }),
   };
 }
 
@@ -171,6 +191,8 @@ export const isInSync = ({ runs, due, rejection }: Subscriber): boolean => runs 
 
 export type CanaryFailure =
   | { readonly kind: 'rejected'; readonly name: string; readonly why: string }
+  /** The canary changes the output of none of its instances, so it proves nothing. */
+  | { readonly kind: 'unchanged' }
   /** The remaining two failures may resolve over time. */
   | { readonly kind: 'no-instances' }
   | { readonly kind: 'pending'; readonly names: readonly string[] };
@@ -186,5 +208,6 @@ export function findCanaryFailure(
     if (rejection?.release === canary.release) return { kind: 'rejected', name, why: rejection.why };
   }
   const names = canaries.filter(({ runs }) => runs !== canary.release).map(({ name }) => name);
-  return names.length === 0 ? undefined : { kind: 'pending', names };
+  if (names.length > 0) return { kind: 'pending', names };
+  return canaries.every(({ isUnchanged }) => isUnchanged) ? { kind: 'unchanged' } : undefined;
 }

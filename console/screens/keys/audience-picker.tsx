@@ -4,6 +4,7 @@ import { useEffect } from 'preact/hooks';
 import { type CanaryCandidate, parseSelector } from '../../../model/releases/canary.ts';
 import { formatConfigurationKey } from '../../../model/releases/key-layout.ts';
 import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
+import { readsAnyKey } from '../../../model/releases/reads.ts';
 import { getNextRelease } from '../../../model/releases/state.ts';
 import {
   findConfiguration,
@@ -69,11 +70,13 @@ export function AudiencePicker({ name, audience, onChange }: AudiencePickerProps
       {t('Save to {prefix} as', { prefix: toDisplayText(prefix) })}{' '}
       <select class="field" value={audience} onChange={(event) => onChange(event.currentTarget.value)}>
         <option value="everyone">{t('Release {n} for all instances', { n })}</option>
-        {listSelectors(findSubscribers(found)).map(([label, text]) => (
-          <option key={label} value={label}>
-            {t('Canary on {instances}', { instances: text })}
-          </option>
-        ))}
+        {listSelectors(findSubscribers(found).filter(({ reads }) => readsAnyKey(reads, [name]))).map(
+          ([label, text]) => (
+            <option key={label} value={label}>
+              {t('Canary on {instances}', { instances: text })}
+            </option>
+          ),
+        )}
         <option value="">{t('Key only (no release)')}</option>
       </select>
     </label>

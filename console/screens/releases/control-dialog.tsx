@@ -2,14 +2,15 @@
 import type { JSX } from 'preact';
 import { formatPauseKey } from '../../../model/releases/key-layout.ts';
 import type { Reports } from '../../../model/rollout-status/rows.ts';
+import { listPauseIgnorers } from '../../../model/rollout-status/unpausable.ts';
 import { formatResumeKey } from '../../../model/rollouts/controls.ts';
 import { pauseRollouts, resumeRollouts } from '../../../model/rollouts/operations.ts';
-import { listUnpacedSubscribers, listUnpausableNames } from '../../../model/rollouts/progress.ts';
+import { listUnpacedSubscribers } from '../../../model/rollouts/progress.ts';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { recheckHalts } from '../../fleet/rollouts.ts';
 import { buildPauseCommands, buildResumeCommands, ROSTERCTL_ONLY } from '../../releases/commands.ts';
 import { getAuthor } from '../../releases/publish.ts';
-import { type Bytes, toDisplayText } from '../../store/bytes.ts';
+import { type Bytes, toDisplayText, toText } from '../../store/bytes.ts';
 import { ConsoleStore } from '../../store/model-store.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';
@@ -74,7 +75,7 @@ export function ControlDialog({ prefix, control, reports, onClose }: Props): JSX
         </p>
       ) : null}
       <p>{effect}</p>
-      {control === 'pause' ? <UnpausableMembers groups={reports.groups} /> : null}
+      {control === 'pause' ? <UnpausableMembers groups={reports.groups} prefix={toText(prefix) ?? ''} /> : null}
       {unpaced.length === 0 ? null : (
         <p class="warn">
           {t('These instances take no turns, and still get every change at once: {names}', {
@@ -86,8 +87,11 @@ export function ControlDialog({ prefix, control, reports, onClose }: Props): JSX
   );
 }
 
-export function UnpausableMembers({ groups }: Pick<Reports, 'groups'>): JSX.Element | null {
-  const members = listUnpausableNames(groups).map((name) => ({ name }));
+export function UnpausableMembers({
+  groups,
+  prefix,
+}: Pick<Reports, 'groups'> & { readonly prefix: string }): JSX.Element | null {
+  const members = listPauseIgnorers(groups, prefix).map((name) => ({ name }));
   return members.length === 0 ? null : (
     <p class="warn">
       {t('These instances may not read the releases, and so ignore a pause: {names}', { names: formatNames(members) })}

@@ -68,7 +68,7 @@ export function Rollouts({ state, reports, rollback }: Props): JSX.Element {
             />
           ))}
           {pause === undefined && shown.some(isPausable) ? renderButton('pause', t('Pause…')) : null}
-          {pause === undefined ? null : <UnpausableMembers groups={groups} />}
+          {pause === undefined ? null : <UnpausableMembers groups={groups} prefix={pause.prefix} />}
         </section>
       ) : null}
       {control === undefined ? null : (

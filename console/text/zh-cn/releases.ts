@@ -150,6 +150,8 @@ export const releases: Readonly<Record<string, string>> = {
   'Canary in progress for release {n}. Promote or abort it first.': '版本 {n} 正在灰度，请先全量发布或中止灰度。',
   'A canary requires a stable release. Publish one first.': '灰度发布需要稳定版本，请先发布一个版本。',
   'No instances are subscribed to {prefix}.': '没有实例订阅 {prefix}。',
+  'A canary would prove nothing: none of its instances reads a key that the release changes.':
+    '灰度无法验证任何内容：所选实例均未读取此次发布更改的键。',
   'No instances match {label}.': '没有实例匹配 {label}。',
   'Release {n} is missing or damaged.': '版本 {n} 不存在或已损坏。',
   'The configuration has changed. Review it and try again.': '配置已变更，请检查后重试。',

@@ -4,6 +4,7 @@
  */
 
 import type { Command } from 'commander';
+import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
 import { isCertificateProblem } from '../../../model/certificate-report.ts';
 import { extractHost } from '../../../model/fleet/certificate-status.ts';
@@ -26,8 +27,16 @@ import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { warnPartialResult } from '../../queries/own-permissions.ts';
 import { readRecords } from '../../queries/read-records.ts';
+import { openReader } from '../releases/releases.ts';
 import { describeMember } from '../rollouts/format.ts';
-import { type Explanation, explainCrash, explainHalt, explainOutage, explainShortage } from '../rollouts/problems.ts';
+import {
+  type Explanation,
+  explainCrash,
+  explainHalt,
+  explainOutage,
+  explainShortage,
+  hasOutage,
+} from '../rollouts/problems.ts';
 import { describeCertificate } from '../services/certificate-format.ts';
 import { formatNameList, quote } from '../services/format.ts';
 import {
@@ -120,7 +129,7 @@ export async function listFailures(context: Context, service: string | undefined
     ...(service === undefined ? findProxyIssues(view) : []),
     ...(listsAllCertificates ? [] : findCertificateIssues(routes)),
     ...nodes,
-    ...groups.flatMap((group) => findRolloutIssues(group, instances)),
+    ...(await Promise.all(groups.map((group) => findRolloutIssues(context, group, instances)))).flat(),
     ...(await findIgnoredDeletions(context, service)).map(toDeletionIssue),
   ];
   // An unknown service is only a warning, because an agent with a different prefix or layout may leave no trace of a
@@ -253,14 +262,15 @@ async function findGroups(context: Context, service: string | undefined): Promis
 }
 
 /** Omits unhealthy members whose check output is already in `failures`. */
-function findRolloutIssues(group: GroupProgress, failures: readonly Issue[]): Issue[] {
+async function findRolloutIssues(context: Context, group: GroupProgress, failures: readonly Issue[]): Promise<Issue[]> {
   const { group: name, prefix, halts } = group;
   const createIssue = (host: string, ...reasons: string[]): Issue => ({ kind: 'rollout', name, prefix, host, reasons });
   const toIssue = (label: string, { instance, summary, details }: Explanation): Issue =>
     createIssue(instance, `${label}${summary}`, ...details);
   const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
   const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers: [], groups: [group] });
-  const [shortage, outage] = [explainShortage(group), explainOutage(group)];
+  const released = hasOutage(group) && (await openReader(context).resolvePrefix(utf8ToByteString(prefix)));
+  const [shortage, outage] = [explainShortage(group), released ? explainOutage(group, byteStringToUtf8(released)) : []];
   return [
     ...halts.map((halt) => toIssue('halted: ', explainHalt(group, halt))),
     ...(shortage === undefined ? [] : [toIssue('blocked: ', shortage)]),

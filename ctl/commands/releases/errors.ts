@@ -11,6 +11,8 @@ interface ErrorDescription {
   readonly exitCode?: number;
 }
 
+export const UNCHANGED_CANARY = "the canary proves nothing: it changes no canary instance's output";
+
 /** Rethrows a ReleaseError as a CommandError, and other errors unchanged. */
 export function rethrowForUser(error: unknown): never {
   if (!(error instanceof ReleaseError)) throw error;
@@ -28,7 +30,7 @@ function describeError({ prefix, problem }: ReleaseError): ErrorDescription {
     case 'overlap':
       return {
         message: `${name} overlaps ${formatDisplayKey(problem.other)}, which already has releases`,
-        hint: `publish ${shellQuoteKey(problem.other)}, or use prefixes that are not nested`,
+        hint: `use ${shellQuoteKey(problem.other)} instead, or prefixes that are not nested`,
       };
     case 'too-large-to-read':
       return { message: `cannot read ${name}: its values exceed ${humanizeBytes(problem.max)}` };
@@ -61,6 +63,14 @@ function describeError({ prefix, problem }: ReleaseError): ErrorDescription {
       return {
         message: `no instances are subscribed to ${name}: nothing was published`,
         hint: 'to subscribe an instance, use client.config(PREFIX, { instance: NAME }) or roster confd --watch (on etcd, with --publish)',
+      };
+    case 'no-readers':
+      return {
+        message: `a canary would prove nothing, so nothing was published:\n  no instance ${problem.label === undefined ? '' : `with ${problem.label} `}reads a key that the release changes`,
+        hint:
+          problem.label === undefined
+            ? 'publish the release without --canary'
+            : 'select other instances, or use a count such as --canary 1',
       };
     case 'no-match':
       return {

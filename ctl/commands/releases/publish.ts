@@ -246,7 +246,7 @@ export async function publishDraft(
     return { kind: 'stable', release, plan, keys: configuration.entries.size, source: draft.source };
   }
   assertCanaryAllowed(configuration);
-  const { selection, canaries } = await resolveSelector(context, configuration, release, canary);
+  const { selection, canaries } = await resolveSelector(context, configuration, release, canary, draft.changes);
   assertPromotable(canaries, flags);
   if (!(await submitPublication(context, prepareCanary(configuration, draft, selection, lease), flags)))
     return undefined;
@@ -280,7 +280,7 @@ async function advanceCanary(
     if (!(await submitRelease(context, state, preparePromotion(state, record, plan.changes), flags))) return undefined;
     return { kind: 'stable', release, plan, keys: 0, source: undefined };
   }
-  const { selection, canaries } = await resolveSelector(context, state, release, flags.canary);
+  const { selection, canaries } = await resolveSelector(context, state, release, flags.canary, plan.changes);
   assertPromotable(canaries, flags);
   if (!(await submitPublication(context, prepareRetarget(state, record, selection, lease), flags))) return undefined;
   return { kind: 'canary', release, plan, selection, canaries, stable };
@@ -303,6 +303,7 @@ async function resolveSelector(
   state: ReleaseState,
   release: number,
   text: string,
+  changes: Plan['changes'],
 ): Promise<{ selection: CanarySelection; canaries: Subscriber[] }> {
   const selector = parseSelector(text);
   if (selector === undefined) {
@@ -317,7 +318,13 @@ async function resolveSelector(
     context.warnOnce(
       `Warning: several processes share an instance name: ${formatNameList(shared)}\n  A canary treats them as one instance. Give each process its own name.`,
     );
-  const selection = selectCanaries(selector, state.prefix, release, subscribers);
+  const selection = selectCanaries(
+    selector,
+    state.prefix,
+    release,
+    subscribers,
+    changes.map(({ key }) => key),
+  );
   const names = new Set(selection.names);
   return { selection, canaries: subscribers.filter(({ name }) => names.has(name)) };
 }

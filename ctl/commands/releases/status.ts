@@ -6,8 +6,9 @@ import { describeDeletion, isDeleted } from '../../../model/releases/deletion.ts
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
+import { readsUnder } from '../../../model/releases/reads.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
-import { isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
+import { findCanaryFailure, isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { hasUnreleasedValues, listRows, type Row } from '../../../model/rollout-status/rows.ts';
 import { isHeld, isLost } from '../../../model/rollout-status/unreported.ts';
 import type { Pause } from '../../../model/rollouts/controls.ts';
@@ -29,6 +30,7 @@ import { describeGroup, describeMember, warnUnpausableMembers } from '../rollout
 import { describePause } from '../rollouts/problems.ts';
 import { formatConfigCommand } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
+import { UNCHANGED_CANARY } from './errors.ts';
 import { ListingCache } from './listing-cache.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
@@ -55,13 +57,15 @@ export async function showStatus(context: Context, args: readonly string[], all:
   if (!isOverview) await rejectMistypedPrefix(context, name);
   const store = new ListingCache(context);
   const reader = openReader(context, store);
-  const prefixes = isOverview ? await reader.listConfigurations() : [parseConfigRef(name).prefix];
+  // For a part of a configuration, the releases are those of the whole, and the instances are those that read the part.
+  const part = isOverview ? '' : parseConfigRef(name).prefix;
+  const prefixes = isOverview ? await reader.listConfigurations() : [await reader.resolvePrefix(part)];
   if (store.partialPrefixes.has(CONFIGURATIONS_PREFIX)) warnPartialResult(context, 'configurations');
   const statuses: JsonStatus[] = [];
   const allSubscribers: Subscriber[][] = [];
   let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
   const progress = new ProgressReader(context.client, context.call, store);
-  const allGroups = (await readIfPermitted(store, progress.read(isOverview ? '' : prefixes[0]!))) ?? [];
+  const allGroups = (await readIfPermitted(store, progress.read(part))) ?? [];
   const stamps = await progress.readStamps(allGroups);
   const isUnder = (prefix: ByteString, group: GroupProgress): boolean =>
     utf8ToByteString(group.prefix).startsWith(prefix);
@@ -76,9 +80,12 @@ export async function showStatus(context: Context, args: readonly string[], all:
     if (configuration === undefined) continue;
     const isReleased = configuration.kind !== 'unreleased';
     if (isReleased) findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
-    const subscribers = isReleased ? findSubscribers!(configuration) : [];
+    const subscribers = isReleased
+      ? findSubscribers!(configuration).filter(({ reads }) => readsUnder(reads, part))
+      : [];
     const rows = listRows({ stamps, hasDrift: hasUnreleasedValues(configuration) }, { subscribers, groups: readers });
-    const pause = await readPause(store, prefix);
+    const isPart = !isOverview && part !== prefix;
+    const pause = (await readPause(store, prefix)) ?? (isPart ? await readPause(store, part) : undefined);
     const groupLines = [
       ...groups.flatMap((group) => describeGroup(group, rows, configuration)),
       ...describeIdlePause(pause, groups),
@@ -92,10 +99,17 @@ export async function showStatus(context: Context, args: readonly string[], all:
     if (format === 'json') statuses.push(createStatus(configuration, { subscribers, groups }, rows, pause));
     else {
       if (isOverview) context.print(formatDisplayKey(prefix));
+      if (isPart) context.print(`${formatDisplayKey(part)} is released as part of ${formatDisplayKey(prefix)}.`);
       const lines = [...(isReleased ? formatLines(configuration, rows, all) : []), ...groupLines];
       for (const line of lines) context.print(isOverview ? `  ${line}` : line);
     }
-    if (pause !== undefined) warnUnpausableMembers(context, readers);
+    if (pause !== undefined) warnUnpausableMembers(context, readers, pause.prefix);
+    if (
+      !isPart &&
+      configuration.kind === 'canary' &&
+      findCanaryFailure(configuration, subscribers)?.kind === 'unchanged'
+    )
+      context.warn(`Warning: ${UNCHANGED_CANARY}`);
     const uncoordinated = listUncoordinatedSubscribers(subscribers, allGroups).map(({ name }) => name);
     if (uncoordinated.length > 0)
       context.warn(
@@ -114,7 +128,7 @@ export async function showStatus(context: Context, args: readonly string[], all:
   // These cover the prefixes that have rollouts but no releases.
   const ranges = allGroups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
   const shown = [...new Set([...prefixes, ...ranges.filter((range) => range.endsWith('/')).map(utf8ToByteString)])];
-  const scope = { prefixes, subscribers: allSubscribers.flat(), groups: allGroups };
+  const scope = { prefixes: isOverview ? prefixes : [part], subscribers: allSubscribers.flat(), groups: allGroups };
   const unreported = await readUnreported(context, scope, shown);
   if (format === 'json') context.print(formatJson(statuses, unreported, isOverview));
   else if (prefixes.length === 0)

@@ -19,7 +19,7 @@ import { createIntegerParser } from '../../input/numbers.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
-import { rethrowForUser } from './errors.ts';
+import { rethrowForUser, UNCHANGED_CANARY } from './errors.ts';
 import { type PublishOutcome, toOwnChange } from './outcome.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { endCanary, type PublishFlags, publish } from './publish.ts';
@@ -130,6 +130,7 @@ async function promote(
 
 function describeFailure(failure: CanaryFailure): string {
   if (failure.kind === 'rejected') return sanitizeForTerminal(`${failure.name} rejected this release: ${failure.why}`);
+  if (failure.kind === 'unchanged') return UNCHANGED_CANARY;
   if (failure.kind === 'no-instances') return 'no instance reports that it has run this release';
   return `${pluralize(failure.names.length, 'canary instance')} did not apply this release`;
 }

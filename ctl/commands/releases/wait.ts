@@ -4,6 +4,7 @@ import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isTransient } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { sleep } from '../../../lib/async/wait.ts';
+import { readsUnder } from '../../../model/releases/reads.ts';
 import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
 import type { OwnChange } from '../../../model/rollout-status/awaited-change.ts';
 import { recordFailedRelease } from '../../../model/rollout-status/failed-release.ts';
@@ -13,6 +14,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { createTimeoutOption } from '../services/wait-until.ts';
 import { ChangeGuard } from './change-guard.ts';
+import { rethrowForUser } from './errors.ts';
 import { openReader, openStore } from './releases.ts';
 import { readUnreported, warnHeld, warnLost } from './unreachable.ts';
 import {
@@ -67,7 +69,10 @@ export async function assertCanWait(context: Context, prefix: ByteString): Promi
   await openReader(context).readReports(prefix);
 }
 
-/** Does nothing without `--wait`. Must be called immediately after the change. */
+/**
+ * Does nothing without `--wait`. Must be called immediately after the change. For a part of a configuration, waits for
+ * the instances that read that part.
+ */
 export async function waitForRollout(
   context: Context,
   prefix: ByteString,
@@ -77,11 +82,13 @@ export async function waitForRollout(
   if (!flags.wait || flags.plan) return;
   const startMs = performance.now();
   const bar = new ProgressBar(context.io.stderr, 'updated');
-  const result = await poll(context, prefix, flags, own, bar).finally(() => bar.end());
+  const result = await poll(context, prefix, flags, own, bar)
+    .catch(rethrowForUser)
+    .finally(() => bar.end());
   const elapsedMs = performance.now() - startMs;
   const failure = explainFailure(result);
   // The wait's own error matters more than this one, and the next release records the failure too.
-  if (result.verdict.kind === 'rejected') await recordFailure(context, prefix).catch(() => {});
+  if (result.verdict.kind === 'rejected') await recordFailure(context, result.state.prefix).catch(() => {});
   warnLost(context, result.lost);
   const watchers = failure === undefined ? await readWatchers(context, result.awaited) : [];
   for (const each of watchers) context.warn(describeWatchers(each));
@@ -98,7 +105,7 @@ async function recordFailure(context: Context, prefix: ByteString): Promise<void
 
 async function poll(
   context: Context,
-  prefix: ByteString,
+  part: ByteString,
   flags: WaitFlags,
   own: OwnChange,
   bar: ProgressBar,
@@ -107,6 +114,7 @@ async function poll(
   const reader = openReader(context);
   const progress = new ProgressReader(client, call);
   const endMs = performance.now() + (flags.timeout ?? DEFAULT_TIMEOUT_MS);
+  const prefix = await reader.resolvePrefix(part);
   const initial = await reader.readConfiguration(prefix);
   const hasDrift = hasUnreleasedValues(initial);
   const guard = new ChangeGuard(context, initial, own);
@@ -119,11 +127,12 @@ async function poll(
   let last: WaitResult = { verdict: { kind: 'pending' }, awaited: [], lost: [], state: initial, release, denied: [] };
   const observe = async (): Promise<WaitResult> => {
     const state = await reader.readState(prefix);
-    const reports = { subscribers: await reader.readSubscribers(state), groups: await progress.read(prefix) };
+    const subscribers = (await reader.readSubscribers(state)).filter(({ reads }) => readsUnder(reads, part));
+    const reports = { subscribers, groups: await progress.read(part) };
     const rows = listRows({ stamps: await progress.readStamps(reports.groups), hasDrift }, reports);
     const why = await guard.findReplacement(state);
     if (why !== undefined) return { ...last, verdict: { kind: 'superseded', why } };
-    const readership = { ...reports, prefixes: [prefix], expected: wait.unfinished };
+    const readership = { ...reports, prefixes: [part], expected: wait.unfinished };
     const unreported = wait.needsUnreported(rows) ? await readUnreported(context, readership) : undefined;
     const crashedEarlier = reports.groups.flatMap((group) => group.crashedEarlier ?? []);
     const observed = wait.observe([...rows, ...(unreported?.rows ?? [])], performance.now(), crashedEarlier);

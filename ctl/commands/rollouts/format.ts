@@ -1,12 +1,14 @@
 /** Formats rollout status for rosterctl. */
+import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import type { Row } from '../../../model/rollout-status/rows.ts';
+import { listPauseIgnorers } from '../../../model/rollout-status/unpausable.ts';
 import {
+  listUnpausableNames,
   countUpdatedMembers,
   findBlockedMember,
   type GroupProgress,
   isRollingOut,
-  listUnpausableNames,
 } from '../../../model/rollouts/progress.ts';
 import type { MemberState, RolloutMember } from '../../../model/rollouts/records.ts';
 import { pluralize } from '../../changes/plan.ts';
@@ -29,8 +31,8 @@ export const listNames = (rows: readonly Row[]): string[] => [...new Set(rows.ma
 
 export const toRowJson = ({ name, state, cause, group }: Row): object => ({ name, state, cause, group: group?.group });
 
-export function warnUnpausableMembers(context: Context, groups: readonly GroupProgress[]): void {
-  const names = listUnpausableNames(groups);
+export function warnUnpausableMembers(context: Context, groups: readonly GroupProgress[], paused?: string): void {
+  const names = paused === undefined ? listUnpausableNames(groups) : listPauseIgnorers(groups, paused);
   if (names.length === 0) return;
   const list = sanitizeForTerminal(formatNameList(names));
   context.warnOnce(`Warning: these instances cannot read the releases, and so ignore the pause:\n  ${list}`);
@@ -40,6 +42,11 @@ const limitLines = (lines: readonly string[]): readonly string[] =>
   lines.length > LISTED_MEMBERS_MAX
     ? [...lines.slice(0, LISTED_MEMBERS_MAX), `and ${lines.length - LISTED_MEMBERS_MAX} more`]
     : lines;
+
+function findReleasePrefix({ prefix }: GroupProgress, state: ReleaseState | undefined): string {
+  const released = state === undefined || state.kind === 'unreleased' ? prefix : byteStringToUtf8(state.prefix);
+  return prefix.startsWith(released) ? released : prefix;
+}
 
 /** Returns no lines for an idle, healthy group. */
 export function describeGroup(group: GroupProgress, allRows: readonly Row[], state?: ReleaseState): string[] {
@@ -53,7 +60,7 @@ export function describeGroup(group: GroupProgress, allRows: readonly Row[], sta
     ...limitLines(listMembers('restarting', 'unhealthy').map(describeMember)),
     // Instances usually crash with the same change, so its details appear once.
     ...limitLines(crashing.map(({ summary }) => `${summary}.`)),
-    ...(crashing[0]?.details ?? explainOutage(group)),
+    ...(crashing[0]?.details ?? explainOutage(group, findReleasePrefix(group, state))),
     // A pause halts the canaries and the other instances separately.
     ...halts
       .filter((halt) => !halt.pause || halt === halts.find(({ pause }) => pause))

@@ -66,13 +66,18 @@ export function explainCrash({ instance, reason, log, change }: Crash): Explanat
   };
 }
 
-/** Returns no lines unless every member is unhealthy, in which case the last release is a suspect. */
-export function explainOutage({ prefix, members, turns }: GroupProgress): string[] {
+/** Whether every member is unhealthy, in which case the last release is a suspect. */
+export function hasOutage({ members, turns }: GroupProgress): boolean {
   const release = members[0]?.release ?? 0;
   const isDown = ({ state, check, runs }: RolloutMember): boolean =>
     state === 'unhealthy' || (state === 'restarting' && check !== undefined && runs === release);
-  if (release < 2 || turns > 0 || !members.every(isDown)) return [];
-  const cause = { kind: 'release', prefix, release, good: undefined } as const;
+  return release >= 2 && turns === 0 && members.every(isDown);
+}
+
+/** Returns no lines without an outage. `prefix` is that of the release, which may enclose the group's. */
+export function explainOutage(group: GroupProgress, prefix: string): string[] {
+  if (!hasOutage(group)) return [];
+  const cause = { kind: 'release', prefix, release: group.members[0]!.release!, good: undefined } as const;
   return [
     ...formatDetail('Last change', [describeCause(cause)]),
     ...formatDetail('To undo', suggestUndo(undefined, [cause])),

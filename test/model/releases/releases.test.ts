@@ -39,7 +39,7 @@ it('selects the requested number of canaries using the same hash as older client
     ['count', 99, 20],
     ['percent', 11, 3],
   ] as const) {
-    const { canary, names } = selectCanaries({ kind, amount }, utf8ToByteString(prefix), 2, instances);
+    const { canary, names } = selectCanaries({ kind, amount }, utf8ToByteString(prefix), 2, instances, ['key']);
     expect(names).toHaveLength(expected);
     for (const instance of instances) {
       const hash = createHash('sha256').update(`${prefix} 2 ${instance.name}`).digest('hex').slice(0, 8);
