@@ -5,15 +5,16 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import { runCommand } from '../../../lib/process/command.ts';
 import { loadCanaryChanges } from '../../../model/releases/assignment.ts';
-import { type CanaryFault, CanaryMonitor } from '../../../model/releases/canary-monitor.ts';
 import type { CanaryState } from '../../../model/releases/state.ts';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { type CanaryFault, CanaryMonitor } from '../../../model/rollout-status/canary-monitor.ts';
 import { listRows } from '../../../model/rollout-status/rows.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { describePause } from '../rollouts/problems.ts';
 import { CanaryLivenessTracker, ServiceHealth } from './canary-signals.ts';
+import { UNCHANGED_CANARY } from './errors.ts';
 import { openReader, openStore } from './releases.ts';
 import { describeShortages } from './wait-output.ts';
 
@@ -109,26 +110,20 @@ export class CanaryWatch {
     const unhealthy = await this.#health.read(canaries);
     this.#unhealthyAtStart ??= new Set(unhealthy.keys());
     const { client, call } = this.#context;
-    const groups =
-      (await readIfPermitted(openStore(this.#context), new ProgressReader(client, call).read(prefix))) ?? [];
-    // The monitor detects failures itself, so it needs only the rows of the instances that take turns.
-    const rows = listRows({ stamps: undefined, hasDrift: false }, { subscribers, groups });
-    const paced = rows.filter(({ name, member }) => member !== undefined && this.#subscribers.has(name));
-    const inRollout = new Set(
-      paced.flatMap(({ name, state }) => (state === 'waiting' || state === 'updating' ? name : [])),
-    );
-    const verdict = this.#monitor.observe(subscribers, unhealthy, performance.now(), inRollout);
-    const halt = paced.find(({ member }) => member?.release === release && member.halt !== undefined)?.member?.halt;
-    if (halt !== undefined && verdict.kind !== 'failed') {
-      const cause = halt.pause ? describePause(halt.pause) : `${halt.instance} ${halt.reason}`;
-      return { state, problem: `the rollout of release ${release} halted: ${cause}` };
-    }
-    for (const message of describeShortages(paced)) this.#context.warnOnce(message);
+    const progress = new ProgressReader(client, call);
+    const groups = (await readIfPermitted(openStore(this.#context), progress.read(prefix))) ?? [];
+    // Drift would hide whether an instance without turns is updated, and only that of the canary's keys matters.
+    const rows = listRows({ stamps: await progress.readStamps(groups), hasDrift: false }, { subscribers, groups });
+    const verdict = this.#monitor.observe(rows, unhealthy, performance.now());
+    if (verdict.kind === 'unchanged') return { state, problem: UNCHANGED_CANARY };
     if (verdict.kind === 'failed') {
       const { kind, name } = verdict.fault;
-      const hasCrashed = kind !== 'rejected' && kind !== 'not-applied' && !this.#unhealthyAtStart.has(name);
+      const isDown = kind === 'restarted' || kind === 'vanished' || kind === 'unhealthy';
+      const hasCrashed = isDown && !this.#unhealthyAtStart.has(name);
       return { state, problem: describeFault(verdict.fault, release, unhealthy), hasCrashed };
     }
+    for (const message of describeShortages(rows.filter(({ name }) => this.#subscribers.has(name))))
+      this.#context.warnOnce(message);
     onProgress(verdict.kind === 'healthy' ? Math.min(performance.now() - verdict.sinceMs, periodMs) : 0);
     if (verdict.kind !== 'healthy') return undefined;
 
@@ -169,12 +164,18 @@ function describeFault(fault: CanaryFault, release: number, unhealthy: ReadonlyM
   switch (fault.kind) {
     case 'rejected':
       return `${name} rejected release ${release}: ${fault.why}`;
+    case 'halted': {
+      const { pause, instance, reason } = fault.halt;
+      return `the rollout of release ${release} halted: ${pause ? describePause(pause) : `${instance} ${reason}`}`;
+    }
     case 'restarted':
       return `${name} restarted while running release ${release}`;
     case 'vanished':
       return `${name} exited or became unreachable during the canary for release ${release}`;
     case 'unhealthy':
-      return `${unhealthy.get(name)} failed its health check while ${name} ran release ${release}`;
+      return unhealthy.has(name)
+        ? `${unhealthy.get(name)} failed its health check while ${name} ran release ${release}`
+        : `${name} is unhealthy with release ${release}`;
     case 'not-applied':
       return `${name} did not apply release ${release} in time`;
   }

@@ -31,15 +31,16 @@ describe('a canary release on renderers', () => {
   };
 
   /** Starts a renderer per host, all with the same template. Each target is named after its host. */
-  const run = async (extraFields = '', hosts = ['a', 'b']) => {
+  const run = async (
+    extraFields = '',
+    hosts = ['a', 'b'],
+    template = 'port {{getv "/config/web/port"}} pool {{getv "/config/web/pool"}}',
+  ) => {
     const stop = new AbortController();
     const codes = hosts.map(async (host) => {
       const directory = join(fixture.directory, host);
       for (const name of ['conf.d', 'templates']) await mkdir(join(directory, name), { recursive: true });
-      await writeFile(
-        join(directory, 'templates/x'),
-        'port {{getv "/config/web/port"}} pool {{getv "/config/web/pool"}}',
-      );
+      await writeFile(join(directory, 'templates/x'), template);
       const resource = `[template]\nsrc = "x"\ndest = "${fixture.outPath(host)}"\nkeys = ${KEYS[host]}\n${extraFields.replace('DEST', fixture.outPath(host))}`;
       await writeFile(join(directory, 'conf.d/x.toml'), resource);
       const argv = ['-watch', '-confdir', directory, '-publish', 'state', '-node-name', host];
@@ -100,6 +101,20 @@ describe('a canary release on renderers', () => {
     await fixture.put({ [`${PREFIX}pool`]: '1' });
     await publish(`${PREFIX}@1`);
     await waitUntilSettled();
+    await stop();
+  });
+
+  it('is neither started on a renderer that ignores its keys, nor promoted if the files stay the same', async () => {
+    await publish(PREFIX, 'port=1', 'pool=1', '-m', 'First');
+    const stop = await run('', ['a'], '{{if eq (getv "/config/web/pool") "9"}}large{{end}}');
+    const canary = (edit: string) => publish(PREFIX, edit, '-m', 'Next', '--canary', '1', '--promote-after', '1s');
+    await expect
+      .poll(async () => (await publish(PREFIX, 'port=2', '--canary', '1', '--plan')).stderr)
+      .toContain('no instance reads a key that the release changes');
+    expect(await canary('pool=2')).toMatchObject({ code: 1, stderr: expect.stringContaining('proves nothing') });
+    await waitUntilSettled();
+    expect(await canary('pool=9')).toMatchObject({ code: 0 });
+    expect(fixture.read('a')).toBe('large');
     await stop();
   });
 
