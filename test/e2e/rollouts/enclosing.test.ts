@@ -11,8 +11,7 @@ describe('a release that encloses the prefix of a group', CONCURRENT_TEST_OPTION
   it('covers running instances with its canaries, pauses and hints', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.ctlOk(`put ${PREFIX}pool 10`);
-    await fleet.add('roster exec', 1);
-    await fleet.add('registrator exec', 1, { flags: ['--rollout-group', PREFIX] });
+    await fleet.add('roster exec', 2);
     await fleet.waitUntilSettled();
     expect((await publish(fleet, '10', '--wait')).stdout).toContain('2 of 2 instances updated');
 
