@@ -5,7 +5,7 @@
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { sha256 } from '../sha256.ts';
 import { ReleaseError } from './errors.ts';
-import { type Reads, readsAnyKey } from './reads.ts';
+import { type ReadPaths, readsAnyKey } from './reads.ts';
 import type { CanaryRecord } from './release.ts';
 
 /** An application or a renderer. */
@@ -60,7 +60,7 @@ export function selectCanaries(
   selector: CanarySelector,
   prefix: ByteText,
   release: number,
-  subscribers: readonly (CanaryCandidate & { readonly reads?: Reads })[],
+  subscribers: readonly (CanaryCandidate & { readonly reads?: ReadPaths })[],
   changedKeys: readonly ByteText[],
 ): CanarySelection {
   if (subscribers.length === 0) throw new ReleaseError(prefix, { kind: 'no-subscribers' });

@@ -4,7 +4,7 @@
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 
-export type Reads = readonly string[] | undefined;
+export type ReadPaths = readonly string[] | undefined;
 
 /** Limit on the entries in one report. An instance that reads more counts as reading everything. */
 export const READS_MAX = 100;
@@ -13,19 +13,19 @@ const contains = (path: string, key: string): boolean =>
   path.endsWith('/') ? `${key}/`.startsWith(path) : key === path;
 
 /** Omits the paths outside `prefix`, which are no business of that configuration's readers. */
-export function selectReads(paths: Reads, prefix: string): Reads {
+export function selectReads(paths: ReadPaths, prefix: string): ReadPaths {
   if (paths === undefined || paths.some((path) => path.endsWith('/') && prefix.startsWith(path))) return undefined;
   const own = [...new Set(paths.filter((path) => path.startsWith(prefix)))];
   return own.length > READS_MAX ? undefined : own.sort();
 }
 
-export const mergeReads = (a: Reads, b: Reads): Reads => a && b && [...new Set([...a, ...b])];
+export const mergeReads = (a: ReadPaths, b: ReadPaths): ReadPaths => a && b && [...new Set([...a, ...b])];
 
-export function readsAnyKey(reads: Reads, keys: readonly ByteText[]): boolean {
+export function readsAnyKey(reads: ReadPaths, keys: readonly ByteText[]): boolean {
   if (reads === undefined) return keys.length > 0;
   return reads.map(encodeUtf8).some((path) => keys.some((key) => contains(path, key)));
 }
 
-export function readsUnder(reads: Reads, prefix: ByteText): boolean {
+export function readsUnder(reads: ReadPaths, prefix: ByteText): boolean {
   return reads?.map(encodeUtf8).some((path) => path.startsWith(prefix) || contains(path, prefix)) ?? true;
 }

@@ -5,7 +5,7 @@
 import { isOptionalString, isRecordOf, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { isRejection, type Rejection } from '../release-report.ts';
 import { SUBSCRIBERS_PREFIX } from './prefixes.ts';
-import { mergeReads, type Reads } from './reads.ts';
+import { mergeReads, type ReadPaths } from './reads.ts';
 
 export { SUBSCRIBERS_PREFIX };
 
@@ -24,7 +24,7 @@ export interface SubscriberReport {
   readonly unconfirmed?: boolean | undefined;
   /** The IDs of the registered instances that the report covers, if the reporter knows them. */
   readonly instances?: readonly string[] | undefined;
-  readonly reads?: Reads;
+  readonly reads?: ReadPaths;
   /** Set if `runs` is a canary that does not change the instance's output. */
   readonly unchanged?: boolean | undefined;
 }

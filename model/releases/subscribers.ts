@@ -10,7 +10,7 @@ import { decodeName, parsePublisherNode } from '../renderer-report.ts';
 import type { StoreEntry } from '../store.ts';
 import { assignRelease } from './assignment.ts';
 import { type CanaryCandidate, isCanary } from './canary.ts';
-import { mergeReads, type Reads, selectReads } from './reads.ts';
+import { mergeReads, type ReadPaths, selectReads } from './reads.ts';
 import { hasUnverifiedReload, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
 
@@ -32,7 +32,7 @@ export interface InstanceReport extends CanaryCandidate, ReleaseReport {
   readonly entry: Pick<StoreEntry, 'key' | 'modRevision'>;
   readonly reporter: Reporter;
   readonly isUnconfirmed?: boolean;
-  readonly reads?: Reads;
+  readonly reads?: ReadPaths;
   /** The prefixes whose canaries it runs without a change in its output. */
   readonly unchanged?: readonly string[];
 }
@@ -48,7 +48,7 @@ export interface Subscriber extends CanaryCandidate {
   readonly reporters: readonly Reporter[];
   /** Whether any of its programs only gets a reload that nothing confirms. */
   readonly isUnconfirmed?: boolean;
-  readonly reads?: Reads;
+  readonly reads?: ReadPaths;
   /** Whether it runs a canary that does not change its output. */
   readonly isUnchanged?: boolean;
 }

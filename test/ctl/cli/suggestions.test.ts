@@ -126,7 +126,7 @@ it('suggests commands with the exact prefix', () =>
     await ctl('put', `${prefix}db/a`, '1');
     const nested = await ctl('config', 'publish', `${prefix}db/`, '-m', 'x');
     await ctl('del', `${prefix}db/a`);
-    expect(runMatchesInShell(nested.stderr.replace('hint: publish', 'rosterctl'), /(rosterctl .*), or use/g)).toEqual([
+    expect(runMatchesInShell(nested.stderr.replace('hint: use', 'rosterctl'), /(rosterctl .*) instead, or/g)).toEqual([
       [prefix],
     ]);
     expect(await collectSuggestions(['history', prefix])).toEqual([['history', prefix, '--changes']]);
