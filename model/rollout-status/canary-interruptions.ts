@@ -51,7 +51,8 @@ export class CanaryInterruptions {
       const kind = process === undefined ? 'vanished' : process === report.process ? undefined : 'restarted';
       // A turn restarts the application, but never the process that reports on it.
       if (kind !== undefined && takesTurns) return kind;
-      if (!this.#tolerates(report, kind !== undefined, nowMs)) return kind!;
+      const isTolerated = this.#tolerates(report, kind !== undefined, nowMs);
+      if (kind !== undefined && !isTolerated) return kind;
       if (kind === 'restarted') Object.assign(report, { process, sinceMs: undefined });
       absence ??= kind;
     }
@@ -74,8 +75,9 @@ export class CanaryInterruptions {
     }
     if (interruption.sinceMs === undefined) {
       if (interruption.hasOccurred || nowMs - (this.#updatedMs ?? nowMs) > APPLY_WINDOW_MS) return false;
-      Object.assign(interruption, { sinceMs: nowMs, hasOccurred: true });
+      interruption.sinceMs = nowMs;
+      interruption.hasOccurred = true;
     }
-    return nowMs - interruption.sinceMs! <= RECOVERY_MS_MAX;
+    return nowMs - interruption.sinceMs <= RECOVERY_MS_MAX;
   }
 }
