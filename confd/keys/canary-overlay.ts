@@ -58,6 +58,8 @@ export class CanaryOverlay {
     this.#log.warn({ key: byteStringToUtf8(key), count }, 'invalid release record skipped');
   });
   #scopes: readonly string[] = [];
+  /** Set until the records of the current scopes have been read, or cannot be. */
+  #pendingRead: PromiseWithResolvers<void> | undefined;
   #running: Promise<void> | undefined;
   /** Aborts the current watch when the scopes change. */
   #watchController = new AbortController();
@@ -104,6 +106,14 @@ export class CanaryOverlay {
     return [...this.#states.values()];
   }
 
+  /** Whether each of `scopes` is under a prefix that has releases. May wait for the store. */
+  async areReleased(scopes: readonly string[]): Promise<boolean> {
+    const isReleased = (scope: string): boolean =>
+      this.#records.keys().some((name) => name.endsWith('/') && `${scope}/`.startsWith(name));
+    if (!scopes.every(isReleased)) await this.#pendingRead?.promise;
+    return scopes.every(isReleased);
+  }
+
   onChange(listener: () => void): void {
     this.#listeners.add(listener);
   }
@@ -125,6 +135,7 @@ export class CanaryOverlay {
     const isNew = (scope: string): boolean => !this.#scopes.some((known) => inScope(known, scope));
     if (awaitsNewScopes && this.#areAssignmentsKnown && scopes.some(isNew)) this.#ready = this.#markUnknown();
     this.#scopes = scopes;
+    this.#pendingRead ??= Promise.withResolvers();
     this.#watchController.abort();
     // The renderer may lack permission to read the new records.
     this.#keys.tracker.forget(this);
@@ -152,6 +163,8 @@ export class CanaryOverlay {
     return new Promise((resolve) => {
       this.#markKnown = () => {
         this.#areAssignmentsKnown = true;
+        this.#pendingRead?.resolve();
+        this.#pendingRead = undefined;
         resolve();
       };
     });

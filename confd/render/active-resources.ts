@@ -38,7 +38,7 @@ export class ActiveResources {
   readonly #accepted: AcceptedTemplates;
   /** Keyed by resource ID. */
   readonly #resourceSets = new Map<string, GroupedResource>();
-  /** The subset of `#resourceSets` that takes part in rollouts. */
+  /** The subset of `#resourceSets` that takes part in rollouts, or may begin to. */
   readonly #rolloutSets = new Map<string, GroupedResource>();
   readonly #groups = new Map<string, ReloadGroup>();
   readonly #pendingCloses = new Set<Promise<void>>();
@@ -75,7 +75,7 @@ export class ActiveResources {
     return this.#deferredEdits.size > 0;
   }
 
-  /** Returns the definition in use, if the resource takes part in rollouts. */
+  /** Returns the definition in use, if the resource can take part in rollouts. */
   findRolloutResource(id: string): Resource | undefined {
     return this.#rolloutSets.get(id)?.set.resource;
   }
@@ -104,7 +104,8 @@ export class ActiveResources {
       this.#log.info({ resource: file }, resource === undefined ? 'resource removed' : 'resource updated');
     }
     this.#deferredEdits = deferred;
-    for (const [id, { set }] of this.#rolloutSets) set.pacing!.setFrozen(deferred.has(id));
+    const frozen = new Set(Array.from(deferred, (id) => this.#resourceSets.get(id)!.set.pacing));
+    for (const { set } of this.#rolloutSets.values()) set.pacing?.setFrozen(frozen.has(set.pacing));
     const dests = new Set(resources.flatMap((resource) => resource.templates.map(({ dest }) => dest)));
     return Promise.all([...removals, ...Array.from(this.#groups.values(), (group) => group.handOver(dests))]);
   }
@@ -124,7 +125,7 @@ export class ActiveResources {
     const set = group.add(resource, this.#templates, this.#accepted);
     const entry = { set, group };
     this.#resourceSets.set(resource.id, entry);
-    if (set.pacing !== undefined) this.#rolloutSets.set(resource.id, entry);
+    if (set.pacing !== undefined || resource.rollout?.isDefault) this.#rolloutSets.set(resource.id, entry);
     return entry;
   }
 
@@ -163,10 +164,10 @@ export class ActiveResources {
     for (const group of this.#groups.values()) group.runNow();
   }
 
-  /** Renders the resources with a rollout that depends on any of `keys`, or all that have one. */
+  /** Renders the resources with a rollout that depends on any of `keys`, or all that can have one. */
   scheduleRollouts(keys?: readonly string[]): void {
     for (const { set, group } of this.#rolloutSets.values())
-      if (keys?.some((key) => set.pacing!.covers(key)) ?? true) group.schedule(set);
+      if (keys?.some((key) => set.pacing?.covers(key)) ?? true) group.schedule(set);
   }
 
   handleKeyChanges(changes: readonly TreeChange[], revision?: number): void {
@@ -207,7 +208,7 @@ export class ActiveResources {
     const sets = Array.from(this.#rolloutSets.values(), ({ set }) => set);
     const isAwaited = ({ mustFinishTurn, reload }: ResourceSet): boolean =>
       mustFinishTurn && !(reload.action?.kind === 'child' && (this.#ownsChildren || stopping?.aborted));
-    for (const { pacing } of sets) pacing!.setFrozen(true);
+    for (const { pacing } of sets) pacing?.setFrozen(true);
     const advice = stopping?.aborted ? '; send a second signal to abandon it and halt the rollout' : '';
     for (const { resource } of sets.filter(isAwaited))
       this.#log.info({ resource: resource.file }, `waiting for this host's turn to finish${advice}`);

@@ -9,7 +9,9 @@ import type { ChildExit } from '../reload/supervised-child.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
+import { DefaultPacing } from './default-pacing.ts';
 import type { KeyDiscovery } from './key-discovery.ts';
+import type { PacingHost } from './pacing.ts';
 import { ReloadDriver } from './reload-driver.ts';
 import { ResourceSet, type ResourceSetSettings } from './resource-set.ts';
 import type { KeyReaderIndex } from './unit-types.ts';
@@ -57,6 +59,7 @@ export class ReloadGroup {
   /** Undefined if nothing is reloaded. */
   readonly #service: ReloadedService | undefined;
   readonly #driver: ReloadDriver;
+  readonly #defaultPacing: DefaultPacing;
   readonly #members = new Set<ResourceSet>();
   readonly #dirtyMembers = new Set<ResourceSet>();
   readonly #closed = new AbortController();
@@ -100,6 +103,8 @@ export class ReloadGroup {
       onProgress: () => this.#handleProgress(),
     };
     this.#driver = new ReloadDriver(this.#service, group, policy);
+    const host = this.#createHost(() => this.#defaultPacing.sets);
+    this.#defaultPacing = new DefaultPacing(this.#members, settings, host);
   }
 
   get size(): number {
@@ -122,14 +127,18 @@ export class ReloadGroup {
   }
 
   add(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates): ResourceSet {
-    const member: ResourceSet = new ResourceSet(resource, templates, accepted, this.#settings, {
-      records: accepted.records,
-      onTarget: () => this.#offer([member]),
-      hasReloadedSince: (sinceMs) => this.#driver.hasReloadedSince(sinceMs),
-      isServiceStarted: () => this.#service?.isStarted ?? true,
-    });
+    const host = this.#createHost(() => [member]);
+    const member: ResourceSet = new ResourceSet(resource, templates, accepted, this.#settings, host);
     this.#members.add(member);
     return member;
+  }
+
+  #createHost(listPaced: () => readonly ResourceSet[]): PacingHost {
+    return {
+      onTarget: () => this.#offer(listPaced()),
+      hasReloadedSince: (sinceMs) => this.#driver.hasReloadedSince(sinceMs),
+      isServiceStarted: () => this.#service?.isStarted ?? true,
+    };
   }
 
   async remove(member: ResourceSet): Promise<void> {
@@ -137,7 +146,9 @@ export class ReloadGroup {
     this.#dirtyMembers.delete(member);
     member.leave(this.#settings.index);
     member.retire();
-    await member.pacing?.close();
+    await (member.sharedPacing === undefined ? member.pacing?.close() : this.#defaultPacing.end());
+    // Whether a program takes turns by default depends on all of its resources.
+    for (const other of this.#members) if (other.mayPaceByDefault) this.schedule(other);
   }
 
   /** Hands the files in `dests` over from removed members to new resources. The removed members finish all others. */
@@ -217,11 +228,17 @@ export class ReloadGroup {
   async #loop(): Promise<void> {
     do {
       this.#needsAnotherPass = false;
-      const members = [...this.#dirtyMembers];
+      const members = [...new Set([...this.#dirtyMembers, ...this.#defaultPacing.sets])];
       this.#dirtyMembers.clear();
       await this.#render(members);
+      if (await this.#defaultPacing.update(this.#closed.signal)) {
+        this.runNow();
+        continue;
+      }
+      const paced = this.#defaultPacing.sets;
       await Promise.all(members.map((member) => member.prepareOffers()));
-      this.#offer(members);
+      // The removal of a resource interrupts the turns of the others until their next pass.
+      this.#offer(members.filter((member) => member.pacing !== undefined || !paced.includes(member)));
       // Steady changes can keep this loop running indefinitely.
       if (this.#needsAnotherPass) this.#settings.onSettled();
     } while (this.#needsAnotherPass && !this.#closed.signal.aborted);
@@ -284,6 +301,7 @@ export class ReloadGroup {
           this.#dirtyMembers.delete(member);
           member.render(tree, revision, index);
         }
+        if (this.#defaultPacing.sets.every((member) => rendered.includes(member))) this.#defaultPacing.offer(revision);
       });
     try {
       await renderAll();

@@ -9,17 +9,19 @@ import type { Candidate } from '../reload/candidate.ts';
 import { LiveUpdater } from '../reload/live-updater.ts';
 import type { FileSetOffer } from '../reload/machine.ts';
 import type { ReloadSteps } from '../reload/reload.ts';
+import type { SetStatus } from '../reload/set-status.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
+import { demandsTurns } from '../resources/rollout-fields.ts';
 import { listReadableScopes, type Resource } from '../resources/template-resource.ts';
 import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CountedProxy } from '../traffic/traffic-monitor.ts';
 import type { AcceptedTemplates } from './accepted-templates.ts';
 import { FileSet, type FileSetSettings } from './file-set.ts';
-import { hashContent } from './output.ts';
+import { type Files, hashContent } from './output.ts';
 import { Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit } from './render-unit.ts';
-import { findRolloutConflict } from './rollout-conflict.ts';
+import { findRolloutConflict, readsServices } from './rollout-conflict.ts';
 import type { TemplateRun } from './template-run.ts';
 import { TemplateTargets } from './template-targets.ts';
 import type { KeyReaderIndex, UnitStatus } from './unit-types.ts';
@@ -33,10 +35,24 @@ export interface SetOffer extends FileSetOffer {
   readonly owner: ResourceSet;
 }
 
+/** The rollout in which all resources of a program take their turns together. See default-pacing.ts. */
+export interface SharedPacing {
+  readonly pacing: Pacing;
+  readonly sets: readonly ResourceSet[];
+  /** Returns the part of the admitted files that belongs to `set`. */
+  admit(set: ResourceSet): Files | undefined;
+  handleProgress(): void;
+  /** Counts each exit once, however many resources report it. */
+  recordExit(exit: ChildExit, reason: string, cause: Failure): void;
+}
+
 export class ResourceSet {
   readonly resource: Resource;
-  /** Undefined unless the resource takes part in a rollout. */
-  readonly pacing: Pacing | undefined;
+  /** Set while the resource takes turns by default. */
+  sharedPacing: SharedPacing | undefined;
+  /** Set if the resource takes turns because of `max_parallel`. */
+  readonly #ownPacing: Pacing | undefined;
+  readonly #allowsDefaultPacing: boolean;
   readonly #settings: ResourceSetSettings;
   readonly #cache: TemplateCache;
   readonly #host: PacingHost;
@@ -68,11 +84,13 @@ export class ResourceSet {
     this.#settings = settings;
     const { reload, together, rollout } = resource;
     const runsCommands = !settings.syncOnly && !settings.noop && settings.onOutput === undefined;
+    const isPaced = demandsTurns(resource);
+    this.#allowsDefaultPacing = rollout?.isDefault === true && runsCommands && settings.rolloutStore !== undefined;
     const reloads = runsCommands && reload.action !== undefined;
     const requirements = {
       needsReload: reloads,
       // For HAProxy, the previous configuration also shows which servers have changed.
-      needsBackup: runsCommands && (reload.rollback || together || (rollout ?? reload.haproxySocket) !== undefined),
+      needsBackup: runsCommands && (reload.rollback || together || isPaced || reload.haproxySocket !== undefined),
       isJudged: reloads || together,
       confirms: reloads && reload.confirmation !== undefined,
       isServiceStarted: host.isServiceStarted,
@@ -83,13 +101,37 @@ export class ResourceSet {
     this.#needsRecovery = reloads || (runsCommands && together);
     this.#needsRejections = settings.syncOnly;
     if (reload.haproxySocket !== undefined) this.#liveUpdater = new LiveUpdater(reload.haproxySocket, settings);
-    if (rollout === undefined || !runsCommands) return;
-    if (settings.rolloutStore !== undefined) this.pacing = new Pacing(resource, this.#units, settings, host);
+    if (!isPaced || !runsCommands) return;
+    if (settings.rolloutStore !== undefined) this.#ownPacing = new Pacing(resource, this.units, settings, host);
     else
       settings.log.warn(
         { file: resource.file },
         'max_parallel has no effect with --onetime or without the etcd backend',
       );
+  }
+
+  /** Undefined unless the resource currently takes part in a rollout. */
+  get pacing(): Pacing | undefined {
+    return this.#ownPacing ?? this.sharedPacing?.pacing;
+  }
+
+  /** Whether the definition and the last render allow turns by default. */
+  get mayPaceByDefault(): boolean {
+    return this.#allowsDefaultPacing && !readsServices(this.resource, this.#cache, this.usedServices);
+  }
+
+  /** Only for a resource that can take turns, whose files form one set. */
+  get fileStatus(): SetStatus | undefined {
+    return this.#sets[0]!.status;
+  }
+
+  get hasReloaded(): boolean {
+    return this.#reloadCount > 0;
+  }
+
+  /** Whether a template is unusable, here or in a resource that shares the turns. */
+  get #isBlocked(): boolean {
+    return (this.sharedPacing?.sets ?? [this]).some((set) => set.#targets.some(({ failed }) => failed));
   }
 
   /** Why the service is not using the last render, even though nothing is left to retry. */
@@ -111,7 +153,9 @@ export class ResourceSet {
     if (this.isExitByDesign(exit)) return;
     const cause = { stage: 'reload', message: `exec_cmd exited: ${exit.outcome}` } as const;
     if (exit.isEarly) this.#crash = cause;
-    this.pacing?.recordFailure(`exited (${exit.outcome})`, cause);
+    const reason = `exited (${exit.outcome})`;
+    this.#ownPacing?.recordFailure(reason, cause);
+    this.sharedPacing?.recordExit(exit, reason, cause);
   }
 
   /** Called when the child process has stayed up after a crash, or has been reloaded. */
@@ -139,7 +183,7 @@ export class ResourceSet {
   }
 
   get failed(): boolean {
-    return this.#targets.some((targets) => targets.failed) || this.#units.some((unit) => unit.failed);
+    return this.#targets.some((targets) => targets.failed) || this.units.some((unit) => unit.failed);
   }
 
   /** Whether no change is in progress. A retry may still be scheduled. */
@@ -167,7 +211,7 @@ export class ResourceSet {
   /** Whether closing the resource now would leave the service with files that its turn has not confirmed. */
   get mustFinishTurn(): boolean {
     // No files are offered while a template is broken, so the turn cannot continue.
-    const isStuck = this.pacing?.isTargetDue === true && this.#targets.some(({ failed }) => failed);
+    const isStuck = this.pacing?.isTargetDue === true && this.#isBlocked;
     return this.pacing?.isTurnUndecided === true && !isStuck;
   }
 
@@ -177,22 +221,22 @@ export class ResourceSet {
   }
 
   get isConfirmed(): boolean {
-    const units = this.#units;
+    const units = this.units;
     // With `for_each`, the last file may have been removed.
     if (units.length === 0) return this.resource.reload.confirmation !== undefined;
     return units.every((unit) => unit.isConfirmed);
   }
 
   get lacksNames(): boolean {
-    return this.#units.some((unit) => unit.run.lacksNames) || this.#targets.some(({ lacksChecks }) => lacksChecks);
+    return this.units.some((unit) => unit.run.lacksNames) || this.#targets.some(({ lacksChecks }) => lacksChecks);
   }
 
   get lacksServices(): boolean {
-    return this.#units.some((unit) => unit.run.lacksServices);
+    return this.units.some((unit) => unit.run.lacksServices);
   }
 
   get usedServices(): string[] {
-    return this.#units.flatMap((unit) => [...unit.run.usedServices]);
+    return this.units.flatMap((unit) => [...unit.run.usedServices]);
   }
 
   /** The proxies whose requests can be counted. */
@@ -221,11 +265,11 @@ export class ResourceSet {
     return steps.some((step) => step !== undefined) || this.usedServices.length > 0;
   }
 
-  get #templateTexts(): string[] {
+  get templateTexts(): string[] {
     return this.resource.templates.flatMap(({ src }) => this.#cache.listSources(src));
   }
 
-  get #units(): RenderUnit[] {
+  get units(): RenderUnit[] {
     const all: RenderUnit[] = [];
     for (const { units } of this.#targets) for (const unit of units) all.push(unit);
     return all;
@@ -239,9 +283,8 @@ export class ResourceSet {
       return files;
     };
     // `--stdout` prints every file that renders, even if another one fails.
-    if (this.resource.together && this.#settings.onOutput === undefined)
-      return [find(this.resource, () => this.#units)];
-    return this.#units.map((unit) => find(unit, () => [unit]));
+    if (this.resource.together && this.#settings.onOutput === undefined) return [find(this.resource, () => this.units)];
+    return this.units.map((unit) => find(unit, () => [unit]));
   }
 
   status(): UnitStatus[] {
@@ -306,19 +349,19 @@ export class ResourceSet {
 
   /** Returns what an earlier run has left unfinished. Must follow {@link load}, which finds the `for_each` files. */
   async recover(): Promise<SetOffer[]> {
-    if (this.#needsRejections) for (const { file } of this.#units) await file.readMarkers();
+    if (this.#needsRejections) for (const { file } of this.units) await file.readMarkers();
     this.#needsRejections = false;
     if (!this.#needsRecovery) return [];
     this.#needsRecovery = false;
     await Promise.all(
-      this.#sets.map((files) => files.recover(this.pacing !== undefined, this.#host.isServiceStarted())),
+      this.#sets.map((files) => files.recover(this.#ownPacing !== undefined, this.#host.isServiceStarted())),
     );
     const unfinished = this.#sets.filter(({ disk }) => disk !== 'loaded');
     return unfinished.map((files) => ({ ...this.#createOffer(files, undefined), disk: files.disk }));
   }
 
   async resolveNames(): Promise<void> {
-    await Promise.all(this.#units.map((unit) => unit.run.resolveNames('unresolved')));
+    await Promise.all(this.units.map((unit) => unit.run.resolveNames('unresolved')));
     for (const targets of this.#targets) await targets.checkOptions();
   }
 
@@ -328,28 +371,29 @@ export class ResourceSet {
     for (const targets of this.#targets) targets.render(tree, revision, index);
     for (const targets of this.#targets) targets.guard(tree);
     const conflict = findRolloutConflict(this.resource, this.#cache, this.usedServices);
-    if (conflict !== undefined) for (const unit of this.#units) unit.failRender('guard', new Error(conflict));
-    this.pacing?.offer(revision, this.#templateTexts);
+    if (conflict !== undefined) for (const unit of this.units) unit.failRender('guard', new Error(conflict));
+    this.#ownPacing?.offer(revision, this.templateTexts);
   }
 
   /** Must follow each render, before its files are offered. */
   async prepareOffers(): Promise<void> {
-    await this.pacing?.join();
+    // A shared rollout is joined only once.
+    if ((this.sharedPacing?.sets[0] ?? this) === this) await this.pacing?.join();
     for (const targets of this.#targets) await targets.saveNames();
   }
 
   /** Returns the candidates of every set that has been rendered since the last call. */
   takeOffers(): SetOffer[] {
-    const isBlocked = this.#targets.some(({ failed }) => failed);
+    const isBlocked = this.#isBlocked;
     let digest: string | undefined;
-    const hashTemplates = (): string => (digest ??= hashContent(Buffer.from(JSON.stringify(this.#templateTexts))));
+    const hashTemplates = (): string => (digest ??= hashContent(Buffer.from(JSON.stringify(this.templateTexts))));
     const offers = this.#sets.flatMap((files) => {
       const { units } = files;
       const isNew = units.some(({ hasNewOutput }) => hasNewOutput);
       for (const unit of units) unit.hasNewOutput = isBlocked;
       if (isBlocked) return this.#createOffer(files, []);
       if (this.pacing === undefined) return isNew ? this.#createOffer(files, files.listCandidates(hashTemplates)) : [];
-      const admitted = this.pacing.admit();
+      const admitted = this.sharedPacing === undefined ? this.pacing.admit() : this.sharedPacing.admit(this);
       if (admitted !== undefined) return this.#createOffer(files, [files.createCandidate(admitted)]);
       return !this.#hasOffered || files.status === undefined ? this.#createOffer(files, []) : [];
     });
@@ -400,7 +444,8 @@ export class ResourceSet {
   /** Called when the status of a set may have changed. */
   handleProgress(): void {
     for (const targets of this.#targets) targets.finish();
-    this.pacing?.handleProgress(this.#sets[0]!.status, this.#crash, this.#reloadCount > 0);
+    this.#ownPacing?.handleProgress(this.fileStatus, this.#crash, this.hasReloaded);
+    this.sharedPacing?.handleProgress();
   }
 
   /** Aborts current and future checks. Called when the resource is removed or redefined, or the renderer stops. */

@@ -87,7 +87,7 @@ export interface Resource {
   readonly checkCommand: Command | undefined;
   readonly checkTimeoutMs: number;
   readonly reload: ReloadSteps;
-  /** Set if hosts update the files in a rollout. */
+  /** Set if hosts may update the files in a rollout. */
   readonly rollout: RolloutSettings | undefined;
   /** One-sentence warnings about fields that have no effect. */
   readonly warnings: readonly string[];

@@ -84,7 +84,8 @@ const reload: FieldDescriptions<Omit<typeof SharedSchema.shape, 'check_cmd' | 'c
   },
   max_parallel: {
     type: 'integer or percentage',
-    fallback: 'No coordination',
+    fallback:
+      '`"25%"` for a [program that the renderer restarts](renderer-rules.md#turns-by-default), otherwise no coordination',
     description: `Makes hosts update in turn, at most this many at a time, such as \`1\` or \`"25%"\`. \`"100%"\` turns
       coordination off. Requires a reload method and \`keys\` other than \`"/"\`. Rejected with \`for_each\` and with
       templates that call \`service\`, \`services\` or \`routes\`, or that list a node's instances.`,
@@ -93,18 +94,19 @@ const reload: FieldDescriptions<Omit<typeof SharedSchema.shape, 'check_cmd' | 'c
     type: 'integer',
     fallback: '1, or 0 for a lone host',
     description: `A serving host takes its turn only while this many others are serving. Set it to the quorum of a clustered
-      service. Requires \`max_parallel\`.`,
+      service. Requires \`max_parallel\`, or \`exec_cmd\` without a signal.`,
   },
   min_healthy: {
     type: 'duration',
     default: formatDuration(DEFAULT_POLICY.minHealthyMs),
-    description: 'How long a host must stay healthy after its reload before its turn ends. Requires `max_parallel`.',
+    description:
+      'How long a host must stay healthy after its reload before its turn ends. Requires `max_parallel`, or `exec_cmd` without a signal.',
   },
   rollout_group: {
     type: 'string',
     fallback: "The resource file's name, without `.toml`",
     description: `Names the set of hosts that take turns. The group belongs to the last entry in \`keys\`. Requires
-      \`max_parallel\`.`,
+      \`max_parallel\`, or \`exec_cmd\` without a signal.`,
   },
 };
 
