@@ -67,4 +67,4 @@ function findObstacle(fields: SharedFields, templates: readonly Template[]): str
 
 /** Whether the resource sets `max_parallel`, and so demands turns. */
 export const demandsTurns = ({ rollout }: { readonly rollout: RolloutSettings | undefined }): boolean =>
-  rollout?.isDefault === false;
+  rollout !== undefined && !rollout.isDefault;

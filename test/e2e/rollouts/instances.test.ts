@@ -123,7 +123,8 @@ describe('a renderer', CONCURRENT_TEST_OPTIONS, () => {
   it('is selected as a canary by --label, and does not report a release that keeps crashing', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publishOk('10');
-    for (const zone of ['a', 'b']) await fleet.add('exec_cmd', 1, { fields: '', flags: ['--label', `zone=${zone}`] });
+    for (const zone of ['a', 'b'])
+      await fleet.add('exec_cmd', 1, { fields: 'max_parallel = "100%"', flags: ['--label', `zone=${zone}`] });
     await fleet.waitForReports();
     expect(await fleet.publish('20', '--canary zone=b --wait')).toMatchObject({ code: 0 });
     await fleet.waitUntilServing('10', '20');

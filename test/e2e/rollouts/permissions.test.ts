@@ -92,6 +92,23 @@ describe('with authentication', CONCURRENT_TEST_OPTIONS, () => {
     expect((await fleet.ctl(`config status ${PREFIX}`)).stderr).toContain(warning);
   });
 
+  it('a renderer without max_parallel takes turns only if it has permission, and never warns', async (context) => {
+    const fleet = await Fleet.start(context);
+    await addUsers(fleet, {
+      publisher: ['publisher', [PREFIX]],
+      renderer: ['renderer', [PREFIX]],
+      reader: ['renderer', [PREFIX], '/_roster/subscribers/'],
+    });
+    await fleet.publishOk('10');
+    for (const user of ['renderer', 'reader'])
+      await fleet.add('exec_cmd', 1, { user, fields: 'min_healthy = "200ms"' });
+    await fleet.waitUntilServing('10');
+    await fleet.waitUntilSettled(1);
+    await fleet.publishOk('20');
+    await fleet.waitUntilServing('20');
+    for (const { process } of fleet.instances) expect(process.stderr).not.toMatch(/"warn"|coordinat/);
+  });
+
   it('an instance without permission warns once and restarts immediately', async (context) => {
     const fleet = await Fleet.start(context);
     await addUsers(fleet, {
