@@ -3,15 +3,21 @@
  */
 import { networkInterfaces } from 'node:os';
 import type { Check } from '../health-checks/check.ts';
-import type { CheckDefinition } from '../health-checks/definition.ts';
+import type { CommandCheckDefinition } from '../health-checks/definition.ts';
+import type { CommandRun } from '../health-checks/shell-probe.ts';
 import { sleep, waitForAbort } from '../lib/async/wait.ts';
+import type { Environment } from '../lib/flags/environment.ts';
 import type { Logger } from '../lib/log/log.ts';
 
 export const PROBE_INTERVAL_MS = 50;
 const PROBE_TIMEOUT_MS = 1_000;
 
-/** Reports the health of a single run of the command until `signal` is aborted. */
-export type HealthWatch = (signal: AbortSignal, report: (isHealthy: boolean) => void) => Promise<void>;
+/** Reports the health of a single run of the command, which was started with `env`, until `signal` is aborted. */
+export type HealthWatch = (
+  signal: AbortSignal,
+  report: (isHealthy: boolean) => void,
+  env: Environment,
+) => Promise<void>;
 
 /** Wraps the checks with a listener that reports whether they are all passing. */
 export function observeChecks(checks: readonly Check[], report: (isHealthy: boolean) => void): Check[] {
@@ -41,11 +47,11 @@ export async function findListeningHost(hosts: readonly string[], port: number):
 /** Watches the health of a command that is not checked by an agent. Returns undefined if there is nothing to check. */
 export function watchLocalHealth(
   port: number | undefined,
-  definitions: readonly CheckDefinition[],
+  definitions: readonly CommandCheckDefinition[],
   log: Logger,
 ): HealthWatch | undefined {
   if (port === undefined && definitions.length === 0) return undefined;
-  return async (signal, report) => {
+  return async (signal, report, env) => {
     let ip = port === undefined ? '' : undefined;
     while (ip === undefined && !signal.aborted) {
       ip = await findListeningHost(listLocalAddresses(), port!);
@@ -53,7 +59,7 @@ export function watchLocalHealth(
     }
     if (ip === undefined) return;
     if (definitions.length === 0) report(true);
-    await runChecks(definitions, { ip, port: port ?? 0 }, { signal, report, log });
+    await runChecks(definitions, { ip, port: port ?? 0 }, { signal, report, log, env });
   };
 }
 
@@ -63,9 +69,9 @@ function listLocalAddresses(): string[] {
 }
 
 async function runChecks(
-  definitions: readonly CheckDefinition[],
+  definitions: readonly CommandCheckDefinition[],
   address: { ip: string; port: number },
-  { signal, report, log }: { signal: AbortSignal; report(isHealthy: boolean): void; log: Logger },
+  { signal, report, log, env }: CommandRun & { signal: AbortSignal; report(isHealthy: boolean): void },
 ): Promise<void> {
   const [{ makeCommandChecks }, { createGuardedResolver: guardedResolver }, { Heartbeats }, { RunningCheck }] =
     await Promise.all([
@@ -75,7 +81,7 @@ async function runChecks(
       import('../health-checks/running-check.ts'),
     ]);
   const context = { resolve: guardedResolver(), heartbeats: new Heartbeats() };
-  const checks = makeCommandChecks(definitions, { name: '', id: '', ...address }, context);
+  const checks = makeCommandChecks(definitions, { name: '', id: '', ...address }, context, { env, log });
   const running = observeChecks(checks, report).map((check) => {
     const run = new RunningCheck(check, () => {
       if (run.health === 'failing') log.warn({ check: check.probe.text, reason: run.reason }, 'health check failed');

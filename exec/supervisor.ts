@@ -108,7 +108,8 @@ export class Supervisor {
 
   async #runOnce(): Promise<{ status: number; isRestart: boolean }> {
     const { updater, registration, stopSignal, killAfterMs, log } = this.#options;
-    const program = this.#start();
+    const env = updater?.environment ?? this.#options.env ?? {};
+    const program = this.#start(env);
     updater?.onStarted();
     const serving = new AbortController();
     const drain = registration && ((skip: AbortSignal) => registration.drain(skip));
@@ -117,7 +118,7 @@ export class Supervisor {
     this.#stop = stop;
     this.#interruptedAtMs = undefined;
     this.#isRestarting = false;
-    const watched = this.#watchHealth(serving.signal);
+    const watched = this.#watchHealth(serving.signal, env);
     const status = this.#toStatus(await program.ended);
     this.#stop = undefined;
     stop.close();
@@ -126,9 +127,8 @@ export class Supervisor {
     return { status, isRestart: stop.hasStarted };
   }
 
-  #start(): Program {
-    const { command, updater, stdio, descriptors = [], log } = this.#options;
-    const env = updater?.environment ?? this.#options.env ?? {};
+  #start(env: Environment): Program {
+    const { command, stdio, descriptors = [], log } = this.#options;
     const terminal = this.#terminal;
     return new Program(withListenPid(command, env), {
       env,
@@ -148,12 +148,12 @@ export class Supervisor {
     return exit.error.code === 'ENOENT' ? 127 : 126;
   }
 
-  async #watchHealth(signal: AbortSignal): Promise<void> {
+  async #watchHealth(signal: AbortSignal, env: Environment): Promise<void> {
     const { updater, watchHealth } = this.#options;
     const report = (isHealthy: boolean): void => {
       if (!signal.aborted) updater?.onHealthResult(isHealthy);
     };
-    if (watchHealth !== undefined) await watchHealth(signal, report);
+    if (watchHealth !== undefined) await watchHealth(signal, report, env);
     else if (this.#program?.pid !== undefined) report(true);
   }
 

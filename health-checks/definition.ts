@@ -5,6 +5,7 @@ import type { Heartbeats } from './heartbeats.ts';
 import { commandPortProbe } from './port-probes.ts';
 import { commandProbe, grpcProbe, httpProbe, tcpProbe } from './probes.ts';
 import type { Resolver } from './resolver.ts';
+import { type CommandRun, shellProbe } from './shell-probe.ts';
 import { DEFAULT_STATUS_RANGES, type StatusRanges } from './statuses.ts';
 
 /**
@@ -44,6 +45,9 @@ export interface CheckDefinition {
   readonly initial?: 'up' | 'starting' | undefined;
 }
 
+/** A wrapped command can also be checked by a shell command, which gets the wrapped command's environment. */
+export type CommandCheckDefinition = CheckDefinition & { readonly shell?: string };
+
 /** The status codes that Consul accepts, and its redirect limit (the default for Go's HTTP client). */
 const CONSUL_STATUSES: StatusRanges = [[200, 299]];
 const CONSUL_REDIRECTS_MAX = 10;
@@ -71,11 +75,14 @@ export function makeCheck(definition: CheckDefinition, target: CheckTarget, cont
 
 /** Returns the checks of a command that has begun to listen. Its port is checked even if no definition connects to it. */
 export function makeCommandChecks(
-  definitions: readonly CheckDefinition[],
+  definitions: readonly CommandCheckDefinition[],
   target: CheckTarget,
   context: CheckContext,
+  run: CommandRun,
 ): Check[] {
-  const checks = definitions.map((definition) => makeCheck(definition, target, context));
+  const checks = definitions.map(({ shell, ...definition }) =>
+    shell === undefined ? makeCheck(definition, target, context) : buildCheck(shellProbe(shell, run), definition),
+  );
   if (target.port === 0 || definitions.some(({ http, grpc }) => http?.startsWith('/') || grpc)) return checks;
   return [...checks, buildCheck(commandPortProbe(target), { initial: 'up', grace: 0 })];
 }

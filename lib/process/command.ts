@@ -27,6 +27,8 @@ export interface CommandResult {
 
 export interface CommandOptions {
   readonly killGraceMs?: number;
+  /** Replaces this process's environment. */
+  readonly env?: NodeJS.ProcessEnv;
   /** Also waits for background processes that hold the command's output open. They then count toward the timeout. */
   readonly waitForOutput?: boolean;
 }
@@ -59,10 +61,10 @@ export async function runCommand(
   command: Command,
   timeoutMs: number,
   signal?: AbortSignal,
-  { killGraceMs = KILL_GRACE_MS, waitForOutput = false }: CommandOptions = {},
+  { killGraceMs = KILL_GRACE_MS, waitForOutput = false, env }: CommandOptions = {},
 ): Promise<CommandResult> {
   if (signal?.aborted) return { ok: false, outcome: 'the command was canceled before it started', output: '' };
-  const group = new ProcessGroup(command, { stdio: ['ignore', 'pipe', 'pipe'] });
+  const group = new ProcessGroup(command, { stdio: ['ignore', 'pipe', 'pipe'], env });
   const readOutput = collectOutput(group.output);
   const ended = waitForOutput && group.pid !== undefined ? waitForClose(group) : group.exited;
   const exit = await withTimeout(ended, timeoutMs, signal);

@@ -7,9 +7,16 @@ import { basename } from 'node:path';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Updater } from '../../exec/config/updater.ts';
-import { findListeningHost, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from '../../exec/health.ts';
+import {
+  findListeningHost,
+  type HealthWatch,
+  observeChecks,
+  PROBE_INTERVAL_MS,
+  watchLocalHealth,
+} from '../../exec/health.ts';
 import { type CommandRegistration, Supervisor } from '../../exec/supervisor.ts';
-import { type CheckDefinition, makeCommandChecks } from '../../health-checks/definition.ts';
+import { type CommandCheckDefinition, makeCommandChecks } from '../../health-checks/definition.ts';
+import type { CommandRun } from '../../health-checks/shell-probe.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
@@ -37,7 +44,7 @@ export interface ExecOptions
   attrs?: Readonly<Record<string, string>>;
   routes?: readonly string[] | undefined;
   /** Health checks, which start once the command is listening. */
-  checks?: readonly CheckDefinition[];
+  checks?: readonly CommandCheckDefinition[];
   /** The minimum time between starting the drain and sending the stop signal to the command. */
   drainMs?: number;
   /** Replaces SIGTERM. */
@@ -101,9 +108,12 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
   const overrides = deps.overrides && new OverrideWatch(deps.overrides, agent, log);
   deps.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
   void Promise.all([agent.ready, up]).then(() => deps.onReady?.());
-  const watchHealth: HealthWatch = async (signal, report) => {
+  const watchHealth: HealthWatch = async (signal, report, env) => {
     const listening = await waitUntilListening(options, log, signal);
-    if (listening !== undefined && !signal.aborted) source.register(listening, report);
+    if (listening === undefined || signal.aborted) return;
+    source.register(listening, report, { env, log });
+    // The agent checks only what it registers, but the rollout depends on the command's health in any case.
+    if (service === undefined) await watchLocalHealth(port, options.checks ?? [], log)?.(signal, report, env);
   };
   const registration: CommandRegistration = {
     async drain(skip) {
@@ -155,17 +165,17 @@ function buildCommandService(options: ExecOptions): AgentService | undefined {
 /** Provides the single service of a wrapped command. */
 class CommandSource implements Source {
   readonly name = 'exec';
-  readonly #checks: readonly CheckDefinition[];
+  readonly #checks: readonly CommandCheckDefinition[];
   readonly #findAddress: () => string | undefined;
   #service: AgentService | undefined;
   /** The address that the checks probe, and the callback for their results. Undefined unless the service is up. */
-  #checkTarget: { readonly ip: string; report(isHealthy: boolean): void } | undefined;
+  #checkTarget: { readonly ip: string; readonly run: CommandRun; report(isHealthy: boolean): void } | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
 
   constructor(
     service: AgentService | undefined,
-    checks: readonly CheckDefinition[],
+    checks: readonly CommandCheckDefinition[],
     findAddress: () => string | undefined,
   ) {
     this.#findAddress = findAddress;
@@ -186,14 +196,14 @@ class CommandSource implements Source {
    * Called once the command is listening on `ip`. The checks probe that address, because the registered address may be
    * unreachable from this host.
    */
-  register(ip: string, report: (isHealthy: boolean) => void): void {
+  register(ip: string, report: (isHealthy: boolean) => void, run: CommandRun): void {
     const [service, context] = [this.#service, this.#context];
     if (service !== undefined && context !== undefined) {
-      const checks = makeCommandChecks(this.#checks, { ...service, ip }, context.checks);
+      const checks = makeCommandChecks(this.#checks, { ...service, ip }, context.checks, run);
       this.#service = { ...service, checks: observeChecks(checks, report) };
       if (this.#checks.length === 0 && ip !== this.#checkTarget?.ip) report(true);
-    } else report(true);
-    this.#checkTarget = service && { ip, report };
+    }
+    this.#checkTarget = service && { ip, report, run };
     this.#set('up');
     this.#sink?.ready();
   }
@@ -202,7 +212,7 @@ class CommandSource implements Source {
     const [service, checked, ip] = [this.#service, this.#checkTarget, this.#findAddress()];
     if (service === undefined || ip === undefined || ip === service.ip) return;
     this.#service = { ...service, ip };
-    if (checked !== undefined) this.register(checked.ip === service.ip ? ip : checked.ip, checked.report);
+    if (checked !== undefined) this.register(checked.ip === service.ip ? ip : checked.ip, checked.report, checked.run);
   }
 
   /** Returns false if the service was not up. */

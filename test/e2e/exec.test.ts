@@ -191,6 +191,24 @@ it('does not report a signaled release as running until the command restarts', a
   await poll(readRunningReleases).toEqual([2]);
 });
 
+it.each(['exec', 'registrator exec --name web --port 0 --ip 127.0.0.1 --drain 0'])(
+  "%s runs --check-cmd with the command's environment, and publishes neither its text nor its output",
+  async (flags) => {
+    await publish('mode=good');
+    const server = `require('net').createServer((socket) => socket.end())
+      .listen(process.env.PORT ?? 0, '127.0.0.1', () => console.log(process.env.MODE));`;
+    const check = ['--check-cmd', 'echo hunter2; test "$MODE" = good', '--check-interval', '100ms'];
+    const pacing = ['--min-healthy', '100ms', '--healthy-deadline', '3s'];
+    const wrapper = new Wrapper([...flags.split(' '), ...check, ...pacing], [process.execPath, '-e', server]);
+    await poll(readRunningReleases).toEqual([1]);
+    expect(await publish('mode=bad', '--wait')).toMatchObject({ code: 1 });
+    await wrapper.expectOutput('good', 'bad', 'good');
+    const { stdout } = await ctl('get', '/', '--prefix');
+    expect(stdout).toContain('--check-cmd');
+    expect(stdout).not.toContain('hunter2');
+  },
+);
+
 it.each([
   ['immediately', ALL_PARALLEL],
   ['during a rollout', ['--min-healthy', '100ms', '--healthy-deadline', '5s']],

@@ -7,7 +7,11 @@ import { freePort } from '../support/ports.ts';
 it('reports a command as healthy only while it listens on its port', async () => {
   const [port, controller, server] = [await freePort(), new AbortController(), createServer((socket) => socket.end())];
   const reports: boolean[] = [];
-  const watching = watchLocalHealth(port, [], silentLogger)!(controller.signal, (isHealthy) => reports.push(isHealthy));
+  const watching = watchLocalHealth(port, [], silentLogger)!(
+    controller.signal,
+    (isHealthy) => reports.push(isHealthy),
+    {},
+  );
   onTestFinished(() => {
     controller.abort();
     server.close();

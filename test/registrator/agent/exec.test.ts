@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
+import type { Updater } from '../../../exec/config/updater.ts';
 import { type ExecOptions, runExec } from '../../../registrator/agent/command-agent.ts';
 import { SHUTDOWN_FLUSH_TIMEOUT_MS } from '../../../registrator/agent/release-wait.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
@@ -117,6 +118,32 @@ describe('a wrapped command', () => {
   const waitForRegistration = () => eventually('registered', async () => Object.keys(await readPairs()).length === 1);
   const readEvents = async (): Promise<string[]> =>
     (await readFile(eventFile, 'utf8').catch(() => '')).split('\n').filter(Boolean);
+
+  it.each([
+    ['is registered', LOOPBACK],
+    ['has no address to register', [{ kind: 'interface', name: 'missing0' }]],
+  ] as const)('reports a port that closes as unhealthy if it %s', async (_name, address) => {
+    const script = `
+      const server = require('node:net').createServer((socket) => socket.end());
+      server.listen(Number(process.env.PORT), '127.0.0.1');
+      process.on('SIGUSR2', () => server.close());
+      setInterval(() => {}, 1000);`;
+    const results: boolean[] = [];
+    const ignore = () => {};
+    const updater = {
+      ...{ start: ignore, stop: ignore, close: ignore, onStarted: ignore, onDrained: ignore },
+      environment: { PORT: String(port) },
+      onHealthResult: (isHealthy: boolean) => results.push(isHealthy),
+    } as unknown as Updater;
+    running = runExec(
+      { command: [process.execPath, '-e', script], port, hostname: 'h1', layouts: createLayouts(prefix), address },
+      { client, log, signals, stdio: 'ignore', updater },
+    );
+    await eventually('healthy', async () => results.length > 0);
+    signals.emit('SIGUSR2');
+    await eventually('unhealthy', async () => results.length > 1);
+    expect(results).toEqual([true, false]);
+  });
 
   it('is registered only while it listens on its port', async () => {
     const script = `

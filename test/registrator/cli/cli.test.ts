@@ -35,7 +35,11 @@ describe('usage errors', () => {
     [['exec', '--', 'true'], /no port specified: set --port or the PORT environment variable/],
     [['exec', '--port', '1', '--check-http', 'up', '--', 'true'], /Expected a path, such as/],
     [['exec', '--port', '1', '--check-grpc', '--check-interval', '5', '--', 'true'], /Expected at least 100ms/],
-    [['exec', '--port', '1', '--check-timeout', '2s', '--', 'true'], /require --check-http or --check-grpc/],
+    [
+      ['exec', '--port', '1', '--check-timeout', '2s', '--', 'true'],
+      /require --check-http, --check-grpc or --check-cmd/,
+    ],
+    [['exec', '--port', '1', '--check-cmd', ' ', '--', 'true'], /Expected a command/],
     [['exec', '--port', '1', '--attr', 'x', '--', 'true'], /Expected key=value/],
   ])('rejects %j with an explanation and exit status 2', async (argv, message) => {
     expect(await captureUsageError(...argv)).toMatch(message);
