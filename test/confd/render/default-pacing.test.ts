@@ -54,7 +54,7 @@ describe('a program that the renderer restarts', () => {
       writeFile(
         join(confDir, `conf.d/${name}.toml`),
         `[template]\nsrc = "${name}"\ndest = "${confDir}/${name}.out"\nkeys = ["${keys}"]
-        exec_cmd = '${script}; exec sleep ${seconds}'\n${fields}`,
+        exec_cmd = '${script}; exec sleep ${seconds}'\n${fields.replace('DIR', confDir)}`,
       );
     for (const name of names) await Promise.all([writeTemplate(name, POOL), define(name)]);
     const { client } = fixture;
@@ -88,6 +88,21 @@ describe('a program that the renderer restarts', () => {
     await poll(() => [...listStates()].filter((state) => state === 'current' || state === 'waiting')).toEqual([]);
     const [crashed, restored] = listStarts().slice(4);
     expect([restored![0], listStarts().length]).toEqual([crashed![0], 6]);
+  });
+
+  it.each([
+    ['probe_cmd', 'probe_cmd = "! grep -q 30 DIR/y.out"\nprobe_cmd_timeout = "1s"'],
+    ['check_cmd', 'check_cmd = "! { echo {{src}} | grep -q y.out && grep -q 30 {{src}}; }"'],
+  ])('returns to all of its previous files if one resource fails its %s', async (_name, field) => {
+    await publish(10);
+    const host = await startHost('a', ['x', 'y'], `min_healthy = "1s"\n${field}`);
+    await poll(host.listStates).toEqual(['current', 'current']);
+    await publish(30);
+    await poll(host.listStates).toEqual(['halted', 'halted']);
+    await poll(() => listStarts().at(-1)).toBe('a 10 10');
+    await publish(20);
+    await poll(host.listStates).toEqual(['current', 'current']);
+    await poll(() => listStarts().at(-1)).toBe('a 20 20');
   });
 
   it('takes turns from the first release until a template of the program lists services', async () => {
