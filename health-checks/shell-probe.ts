@@ -1,12 +1,11 @@
 /** The probe of `--check-cmd`. */
-import type { Environment } from '../lib/flags/environment.ts';
 import type { Logger } from '../lib/log/log.ts';
 import { runCommand } from '../lib/process/command.ts';
 import type { Probe } from './check.ts';
 
 /** One run of a wrapped command. */
 export interface CommandRun {
-  readonly env: Environment;
+  readonly env: NodeJS.ProcessEnv;
   readonly log: Logger;
 }
 

@@ -131,7 +131,11 @@ describe('a wrapped command', () => {
     const results: boolean[] = [];
     const ignore = () => {};
     const updater = {
-      ...{ start: ignore, stop: ignore, close: ignore, onStarted: ignore, onDrained: ignore },
+      start: ignore,
+      stop: ignore,
+      close: ignore,
+      onStarted: ignore,
+      onDrained: ignore,
       environment: { PORT: String(port) },
       onHealthResult: (isHealthy: boolean) => results.push(isHealthy),
     } as unknown as Updater;
