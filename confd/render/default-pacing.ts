@@ -2,11 +2,8 @@
  * Makes a program that the renderer restarts take turns without `max_parallel`. All resources of the program share one
  * {@link Pacing}: in separate turns, two hosts could restart at once, and a program could get half of a release.
  */
-import { isPermitted } from '../../client/kv/denial.ts';
-import { prefixRange } from '../../client/kv/key.ts';
-import { del, get } from '../../client/kv/txn.ts';
+import { mayCoordinate } from '../../client/rollout/permission.ts';
 import { withTimeout } from '../../lib/async/wait.ts';
-import { formatGroupPrefix } from '../../model/rollouts/records.ts';
 import type { Failure } from '../events.ts';
 import type { ChildExit } from '../reload/supervised-child.ts';
 import type { Resource } from '../resources/template-resource.ts';
@@ -83,13 +80,8 @@ export class DefaultPacing {
     const scopes = templates.flatMap((template) => template.scopes);
     if (mirror.releases === undefined) return false;
     if (!(await withTimeout(mirror.releases.areReleased(scopes), CALL_TIMEOUT_MS, signal))) return false;
-    const prefix = formatGroupPrefix({ prefix: `${scopes.at(-1)}/`, group: rollout!.group });
-    const call = { signal, timeoutMs: CALL_TIMEOUT_MS };
-    // Only a denial counts, because an unreachable store is no reason for all hosts to restart at once.
-    const answers = [get(prefixRange(prefix)), del(prefix)].map((operation) =>
-      isPermitted(rolloutStore!.client, operation, call).catch(() => true),
-    );
-    return (await Promise.all(answers)).every(Boolean);
+    const name = { prefix: `${scopes.at(-1)}/`, group: rollout!.group };
+    return mayCoordinate(rolloutStore!.client, name, { signal, timeoutMs: CALL_TIMEOUT_MS });
   }
 }
 
