@@ -1,6 +1,6 @@
 /** What the code that reconciles a group's records needs to know about its own instance. */
 import { randomUUID } from 'node:crypto';
-import type { Version } from '../../model/rollouts/change.ts';
+import type { RolloutVersion } from '../../model/rollouts/change.ts';
 import type { InstanceEvent, InstanceRolloutState, Trial, ValueSet } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import type { Turn } from '../../model/rollouts/records.ts';
@@ -20,7 +20,7 @@ export interface CoordinatedInstance {
   /** Whether {@link hasCurrentInputs} is already known to be false. */
   isOutdated(): boolean;
   /** Must precede the write, whose response may be lost. */
-  noteProposal(version: Version, values: ValueSet): void;
+  noteProposal(version: RolloutVersion, values: ValueSet): void;
   /** Reads the group without the instance's own records. */
   readGroup(options: CallOptions): Promise<GroupSnapshot>;
   dispatch(event: Exclude<InstanceEvent<ValueSet>, { kind: 'offer' | 'read' }>): void;

@@ -3,7 +3,7 @@
  * responses, restores and partitions need no special handling.
  */
 import { hasCode } from '../../core/errors.ts';
-import { type Admission, decideAdmission, findYieldDeadline, hasFreeTurn } from '../../model/rollouts/admission.ts';
+import { type MoveDecision, decideMove, findYieldDeadline, hasFreeTurn } from '../../model/rollouts/admission.ts';
 import { countRequired, decideRollCall, toAvailability, withVanished } from '../../model/rollouts/availability.ts';
 import { hasTurn, isSteady, type MoveEvent, transition } from '../../model/rollouts/instance.ts';
 import type { Turn } from '../../model/rollouts/records.ts';
@@ -26,7 +26,7 @@ export interface WakeCondition {
   readonly blockage?: Blockage | undefined;
 }
 
-type Move = Exclude<Admission, { kind: 'stay' }>;
+type Move = Exclude<MoveDecision, { kind: 'stay' }>;
 
 export class Coordinator {
   readonly #store: GroupStore;
@@ -115,7 +115,7 @@ export class Coordinator {
 
   async #runNextMove(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
-    const admission = decideAdmission(state, group, performance.now());
+    const admission = decideMove(state, group, performance.now());
     const isMove = admission.kind !== 'stay' && (admission.to === 'stable' || !this.#instance.isOutdated());
     if (isMove)
       return admission.kind === 'queue'
@@ -164,12 +164,11 @@ export class Coordinator {
 
   /** `untilMs` is when the answers that permit the restart expire. */
   async #move(move: Move, group: GroupSnapshot, options: CallOptions, untilMs = Infinity): Promise<undefined> {
-    const { wanted, isDrained, health, outlook } = this.#instance.getState();
+    const { phase, wanted, isDrained, health, outlook } = this.#instance.getState();
     const [isAlone, failureRate] = [group.members === 0, group.blame?.failureRate];
     const event = { kind: 'move', to: move.to, hasTurn: move.kind !== 'free', isAlone, failureRate } as const;
-    // A start on `stable`, or in a first deployment, must not wait for keys that keep changing.
-    const isStart = move.kind === 'free' && this.#instance.getState().phase.kind === 'stopped';
-    if (move.to === 'newest' && !isStart && !(await this.#instance.hasCurrentInputs(options))) return;
+    const isStable = move.to === 'stable' || (phase.kind === 'stopped' && wanted.id === outlook?.stableValues?.id);
+    if (!isStable && !(await this.#instance.hasCurrentInputs(options))) return;
     if (move.kind === 'queue' && outlook?.isForced) await this.#seats.forgetVanished(options);
     const turn = event.hasTurn ? this.#planTurn(event) : undefined;
     const leases = turn && (await this.#acquireLeases(turn, options));
@@ -177,7 +176,7 @@ export class Coordinator {
     const [state, nowMs] = [this.#instance.getState(), performance.now()];
     const isUnchanged =
       state.wanted.id === wanted.id && state.isDrained === isDrained && state.health.kind === health.kind;
-    const isValid = isUnchanged && nowMs < untilMs && decideAdmission(state, group, nowMs).kind === move.kind;
+    const isValid = isUnchanged && nowMs < untilMs && decideMove(state, group, nowMs).kind === move.kind;
     if (!isValid || (event.hasTurn && !this.#lease.isHeld)) return;
     this.#turn = turn ?? this.#turn;
     this.#instance.dispatch(event);

@@ -4,7 +4,7 @@ import type { KeyValue, RangeResponse, RequestOp } from '../../core/wire/message
 import { formatPauseKey } from '../../model/releases/key-layout.ts';
 import type { Group } from '../../model/rollouts/admission.ts';
 import { isDrainedByName } from '../../model/rollouts/availability.ts';
-import type { RolloutChange, Version } from '../../model/rollouts/change.ts';
+import type { RolloutChange, RolloutVersion } from '../../model/rollouts/change.ts';
 import { formatResumeKey, parsePause, parseResumption, type Waiver } from '../../model/rollouts/controls.ts';
 import { type Blame, findBlame } from '../../model/rollouts/findings.ts';
 import type { Tracks } from '../../model/rollouts/group-record.ts';
@@ -28,7 +28,7 @@ export interface GroupSnapshot extends Group, Tracks, Visibility {
   /** The IDs of the halts that an operator has lifted. */
   readonly resumedHaltIds: readonly string[];
   /** The versions that an operator has forced. */
-  readonly forced: readonly Version[];
+  readonly forced: readonly RolloutVersion[];
   /** The last restart that an operator has asked for. */
   readonly restart: string | undefined;
   /** The number of instances in either queue. */
@@ -41,7 +41,7 @@ export interface GroupSnapshot extends Group, Tracks, Visibility {
   /** How the instance is failing real requests, if it is. */
   readonly blame: Blame | undefined;
   /** The versions that an operator has resumed despite a finding. */
-  readonly accepted: readonly Version[];
+  readonly accepted: readonly RolloutVersion[];
   /** Whether an override matches this instance by name. */
   readonly isDrainedByName: boolean;
   /** This instance's own records, as currently stored. */
@@ -152,7 +152,7 @@ export class GroupReader {
     const [resumption] = byControl.get(resumeKey)?.map(({ value }) => parseResumption(decodeText(value))) ?? [];
     const ownOverrides = indexByName((overrides && byControl.get(overrides)) ?? []);
     const findings = findingRanges.flatMap((range) => byControl.get(range) ?? []).flatMap(toFinding);
-    const selectOwn = (waivers: readonly Waiver[] = []): Version[] =>
+    const selectOwn = (waivers: readonly Waiver[] = []): RolloutVersion[] =>
       waivers.flatMap(({ group, change: waived }) => (group === keys.name.group ? waived : []));
     this.#isAlone = members === 0;
     return {

@@ -2,7 +2,7 @@
 import { type Compare, type KeyValue, type RequestOp, SortOrder, SortTarget } from '../../core/wire/messages.ts';
 import { isCanaryTrack } from '../../model/rollouts/change.ts';
 import {
-  type GroupRecord,
+  type RolloutRecord,
   parseTurn,
   type Section,
   type StoredHalt,
@@ -104,8 +104,8 @@ export class GroupStore {
   /** Writes what differs between the two records. Fails if any track's record has changed since `snapshot`. */
   putRecord(
     track: string,
-    before: GroupRecord,
-    after: GroupRecord,
+    before: RolloutRecord,
+    after: RolloutRecord,
     snapshot: GroupSnapshot,
     options: CallOptions,
   ): Promise<boolean> {

@@ -1,7 +1,7 @@
 /** Works out an instance's own output for the versions in its group's record, which are only pointers. */
-import { isCanaryTrack, matchesStamps, type Version } from '../../model/rollouts/change.ts';
+import { isCanaryTrack, isSameChange, matchesStamps, type RolloutVersion } from '../../model/rollouts/change.ts';
 import type { InstanceRolloutState, Outlook } from '../../model/rollouts/instance.ts';
-import type { GroupRecord } from '../../model/rollouts/records.ts';
+import type { RolloutRecord } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { ignoreDenial } from '../kv/denial.ts';
 import { type Offer, type RolloutValues, toValues } from './offer.ts';
@@ -13,9 +13,9 @@ export interface OutputSource<T> {
   interpret(stored: VersionValues): Promise<Offer<T> | undefined>;
   /** Stands in for `stable` if that cannot be read. */
   readonly substitute?: Offer<T> | undefined;
-  /** What an earlier run knew. Unlike a pointer, it covers the inputs that are not in the store. */
-  recallStable?(version: Version, hasCandidate: boolean): Offer<T> | undefined;
-  recallCandidateId?(version: Version): string | undefined;
+  /** What an earlier run knew. Unlike a pointer, it covers the inputs that are not in the store. A mere guess has no origin. */
+  recallStable?(version: RolloutVersion, hasCandidate: boolean): Offer<T> | undefined;
+  recallCandidateId?(version: RolloutVersion): string | undefined;
 }
 
 type State<T> = InstanceRolloutState<RolloutValues<T>>;
@@ -29,7 +29,7 @@ interface Candidate<T> {
   readonly isAffected: boolean;
 }
 
-const isAt = ({ change }: RolloutValues<unknown>, version: Version): boolean =>
+const isAt = ({ change }: RolloutValues<unknown>, version: RolloutVersion): boolean =>
   change?.track === version.track && matchesStamps(change.stamps, version.stamps);
 
 export class VersionOutputs<T> {
@@ -45,19 +45,16 @@ export class VersionOutputs<T> {
     this.#source = source;
   }
 
-  noteProposal(version: Version, values: RolloutValues<T>): void {
+  noteProposal(version: RolloutVersion, values: RolloutValues<T>): void {
     this.#proposal = { versionId: version.id, values };
   }
 
-  async read(record: GroupRecord, state: State<T>, options: CallOptions): Promise<Outputs<T>> {
+  async read(record: RolloutRecord, state: State<T>, options: CallOptions): Promise<Outputs<T>> {
     const { stable, candidate } = record;
     if (stable?.id !== this.#stable?.versionId)
       this.#stable = stable && { versionId: stable.id, values: await this.#findStable(stable, record, state, options) };
     const stableValues = this.#stable?.values;
-    if (
-      candidate !== undefined &&
-      (candidate.id !== this.#candidate?.versionId || this.#hasArrived(candidate, state))
-    ) {
+    if (candidate !== undefined && (candidate.id !== this.#candidate?.versionId || this.#hasArrived(record, state))) {
       const output = await this.#findCandidate(candidate, record, state, options);
       const values = typeof output === 'string' ? undefined : output;
       const id = typeof output === 'string' ? output : output?.id;
@@ -72,17 +69,15 @@ export class VersionOutputs<T> {
   }
 
   /** Hosts receive a template edit one after another, which makes no new candidate. */
-  #hasArrived(candidate: Version, { wanted }: State<T>): boolean {
-    const earlier = this.#candidate?.values?.change;
-    const { local } = candidate;
-    return (
-      earlier !== undefined && earlier.local !== local && wanted.change?.local === local && isAt(wanted, candidate)
-    );
+  #hasArrived({ candidate, halt }: RolloutRecord, { wanted }: State<T>): boolean {
+    const [earlier, { local }] = [this.#candidate?.values?.change, (halt?.change ?? candidate)!];
+    const isEdit = earlier !== undefined && earlier.local !== local && wanted.change?.local === local;
+    return isEdit && local === candidate!.local && isAt(wanted, candidate!);
   }
 
   async #findStable(
-    version: Version,
-    record: GroupRecord,
+    version: RolloutVersion,
+    record: RolloutRecord,
     { target, wanted }: State<T>,
     options: CallOptions,
   ): Promise<RolloutValues<T> | undefined> {
@@ -90,9 +85,13 @@ export class VersionOutputs<T> {
     const known = [promoted?.values, target, wanted].filter((values) => values !== undefined);
     const recalled = this.#hasRead ? undefined : this.#source.recallStable?.(version, record.candidate !== undefined);
     const { substitute } = this.#source;
-    if (recalled !== undefined) return recalled.id === wanted.id ? wanted : toValues(recalled);
+    const output = promoted?.versionId === version.id ? known.find(({ id }) => id === promoted.id) : undefined;
+    // The proof does not cover an edit that only this host has, and has not tried.
+    const isOwnEdit = output?.change?.local !== version.local || isSameChange(output?.change, earlier?.change);
+    if (output !== undefined) return (output.id !== target.id && isOwnEdit && earlier) || output;
+    if (recalled !== undefined)
+      return recalled.id === wanted.id ? wanted : toValues(recalled, recalled.origin && version);
     return (
-      known.find(({ id }) => promoted?.versionId === version.id && id === promoted.id) ??
       [...(earlier ? [earlier] : []), ...known].find((values) => isAt(values, version)) ??
       (await this.#load(version, wanted, options)) ??
       earlier ??
@@ -101,8 +100,8 @@ export class VersionOutputs<T> {
   }
 
   async #findCandidate(
-    version: Version,
-    { halt }: GroupRecord,
+    version: RolloutVersion,
+    { halt }: RolloutRecord,
     { target, wanted }: State<T>,
     options: CallOptions,
   ): Promise<RolloutValues<T> | string | undefined> {
@@ -119,7 +118,11 @@ export class VersionOutputs<T> {
     return loaded ?? (halt !== undefined && isSameRelease ? wanted : undefined);
   }
 
-  async #load(version: Version, wanted: RolloutValues<T>, options: CallOptions): Promise<RolloutValues<T> | undefined> {
+  async #load(
+    version: RolloutVersion,
+    wanted: RolloutValues<T>,
+    options: CallOptions,
+  ): Promise<RolloutValues<T> | undefined> {
     const stored = await loadVersion(this.#client, version, wanted.change ?? version, options).catch(ignoreDenial);
     const offer = stored && (await this.#source.interpret(stored));
     return offer && toValues(offer, { ...version, local: wanted.change?.local });

@@ -3,12 +3,12 @@ import { randomUUID } from 'node:crypto';
 import { formatCanaryKey } from '../../model/releases/key-layout.ts';
 import { findPause } from '../../model/rollouts/admission.ts';
 import { isSameVersion } from '../../model/rollouts/change.ts';
-import { halt, promote, propose, prove, restampHalt, selectRecord } from '../../model/rollouts/group-record.ts';
+import { halt, promote, propose, prove, refresh, selectRecord } from '../../model/rollouts/group-record.ts';
 import { PROBATION_MS, RECONNECT_GRACE_MS } from '../../model/rollouts/policy.ts';
 import {
   ABANDONED_REASON,
   findNewest,
-  type GroupRecord,
+  type RolloutRecord,
   type Halt,
   PAUSED_REASON,
   type StoredHalt,
@@ -73,7 +73,7 @@ export class RecordKeeper {
     const record = selectRecord(group, wanted.change.track);
     const proposal = propose(state, record, group.restart, randomUUID());
     const ended = proposal ? undefined : await this.#findEndedHalt(group, options);
-    let next = proposal ?? restampHalt(state, record);
+    let next = proposal ?? refresh(state, record);
     const [pause, version] = [findPause(state, group), findNewest(next ?? record)];
     // A pause takes effect as a halt, which reaches the instances that cannot see the pause, and appears in every view.
     if (pause !== undefined && version !== undefined && (proposal || outlook?.halt === undefined)) {
@@ -133,7 +133,7 @@ export class RecordKeeper {
     this.#quiet = isQuiet ? observe(this.#quiet, `${record.candidate!.id} ${group.lastTurnRevision}`) : undefined;
     // A turn wakes only the next instance, so the others look again later.
     const isOver = promoted !== undefined && this.#isDue((this.#quiet?.sinceMs ?? performance.now()) + PROBATION_MS);
-    const next: GroupRecord | undefined = isOver
+    const next: RolloutRecord | undefined = isOver
       ? promoted
       : proven && this.#instance.confirmHealth()
         ? proven

@@ -58,7 +58,7 @@ export class DefaultPacing {
     const units = sets.flatMap(({ units }) => units);
     // A program that is crashing must prove its health like one that starts.
     const isServiceStarted = (): boolean => this.#host.isServiceStarted() && sets.every(({ crash }) => !crash);
-    const pacing = new Pacing(resource, units, this.#settings, { ...this.#host, isServiceStarted });
+    const pacing = new Pacing(resource, units, sets[0]!.records, this.#settings, { ...this.#host, isServiceStarted });
     this.#program = new PacedProgram(pacing, sets);
     for (const set of sets) set.sharedPacing = this.#program;
     return true;

@@ -40,8 +40,9 @@ export async function readFiles(
     const sealed = mayHaveSecrets ? Buffer.alloc(0) : undefined;
     files.push({ ...output, content, sealed, outside: undefined, version: hashContent(content) });
   }
+  const id = identifyFiles(files);
   // A mode or owner change also triggers a reload, so it needs a turn.
-  return { id: (isInSync ? '' : 'disk:') + identifyFiles(files), files, isReloadPending };
+  return { id: !isInSync && id === identifyFiles(newest) ? `disk:${id}` : id, files, isReloadPending };
 }
 
 /** Renders a version's values with the templates of the last render. Resolves with undefined if that fails. */

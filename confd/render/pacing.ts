@@ -9,7 +9,7 @@ import { Rollout } from '../../client/rollout/rollout.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { runCommand } from '../../lib/process/command.ts';
-import type { Version } from '../../model/rollouts/change.ts';
+import type { RolloutVersion } from '../../model/rollouts/change.ts';
 import { hasTurn, isSteady } from '../../model/rollouts/instance.ts';
 import { PROBATION_MS } from '../../model/rollouts/policy.ts';
 import type { MemberState } from '../../model/rollouts/records.ts';
@@ -44,9 +44,8 @@ export interface PacingSettings extends UnitSettings {
   onSettled(): void;
 }
 
-/** Provided by the resource's reload group. */
+/** Callbacks provided by the resource's reload group. */
 export interface PacingHost {
-  readonly records: SavedRecords;
   /** Called when the rollout has a new target. */
   onTarget(): void;
   /** Whether a reload or rollback of the service has been in progress since this time. */
@@ -68,6 +67,7 @@ const STAGE_REASONS: Partial<Record<Failure['stage'], string>> = {
 export class Pacing {
   readonly #resource: Resource;
   readonly #units: readonly RenderUnit[];
+  readonly #records: SavedRecords;
   readonly #settings: PacingSettings;
   readonly #host: PacingHost;
   readonly #log: Logger;
@@ -95,11 +95,18 @@ export class Pacing {
   /** When the rollout last asked whether the service is healthy. */
   #calledMs = Number.NEGATIVE_INFINITY;
 
-  constructor(resource: Resource, units: readonly RenderUnit[], settings: PacingSettings, host: PacingHost) {
+  constructor(
+    resource: Resource,
+    units: readonly RenderUnit[],
+    records: SavedRecords,
+    settings: PacingSettings,
+    host: PacingHost,
+  ) {
     const { client, node } = settings.rolloutStore!;
     const scopes = resource.templates.flatMap((template) => template.scopes);
     this.#resource = resource;
     this.#units = units;
+    this.#records = records;
     this.#settings = settings;
     this.#host = host;
     this.#log = settings.log;
@@ -246,7 +253,8 @@ export class Pacing {
     if (isTargetDue && (this.#admittedMs === undefined || (status !== undefined && failure === undefined))) return;
     if (isTargetDue) this.#rollout.noteStarted();
     if (failure !== undefined && (isTargetDue || this.isVerifying)) {
-      const wasDown = this.isVerifying && !this.#rollout.state.trial!.wasHealthy && crash === undefined;
+      const wasDown =
+        this.isVerifying && !this.#rollout.state.trial!.wasHealthy && this.#resource.reload.action?.kind !== 'child';
       const isEarly = performance.now() < this.#admittedMs! + START_GRACE_MS;
       if (!wasDown || !isEarly || failure.stage !== 'reload')
         this.recordFailure(
@@ -279,7 +287,7 @@ export class Pacing {
     const { outlook } = this.#rollout.state;
     if (outlook === undefined) return;
     const key = [outlook.stable?.id, outlook.stableValues?.id, outlook.candidate?.id, outlook.newestId].join();
-    if (key !== this.#savedKey) saveOutputs(this.#host.records, this.#resource.templates[0]!.dest, outlook);
+    if (key !== this.#savedKey) saveOutputs(this.#records, this.#resource.templates[0]!.dest, outlook);
     this.#savedKey = key;
   }
 
@@ -290,18 +298,17 @@ export class Pacing {
       origin: undefined,
     });
     const onDisk = await readFiles(this.#units, newest.payload.files, this.#settings).catch(() => undefined);
-    const saved = await readOutputs(this.#host.records, this.#resource.templates[0]!.dest, newest.payload.files);
+    const saved = await readOutputs(this.#records, this.#resource.templates[0]!.dest, newest.payload.files);
     const kept = onDisk && toOffer(onDisk.id, onDisk.files);
     const isRunning = onDisk !== undefined && !onDisk.isReloadPending && this.#host.isServiceStarted();
-    const recallStable = (version: Version, hasCandidate: boolean): Offer<Content> | undefined => {
-      const { id, files } = (saved.stable?.version === version.id && saved.stable) || {};
-      if (id === newest.id) return newest;
-      if (files !== undefined) return toOffer(id!, files, version.releases);
-      // The files on disk are all that is left of the templates and the other backends.
-      const isKept = id === undefined ? !hasCandidate || version.local !== newest.origin?.local : id === kept?.id;
-      return isKept && kept
-        ? toOffer(kept.id, kept.payload.files, id === undefined ? {} : version.releases)
-        : undefined;
+    const recallStable = (version: RolloutVersion, hasCandidate: boolean): Offer<Content> | undefined => {
+      const { id, files } = [saved.stable, saved.candidate].find((each) => each?.version === version.id) ?? {};
+      const known = files ?? [newest, kept].find((offer) => offer?.id === id)?.payload.files;
+      if (id !== undefined)
+        return known && { ...toOffer(id, known, version.releases), origin: { ...version, canaries: [] } };
+      // The files on disk are all that is left of earlier templates, and of earlier values in the other backends.
+      const isFirstRun = !hasCandidate && (saved.stable ?? saved.candidate) === undefined;
+      return isFirstRun || version.local !== newest.origin?.local ? kept : undefined;
     };
     this.#installedId = kept?.id;
     await this.#rollout.start(newest, {

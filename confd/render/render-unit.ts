@@ -200,7 +200,7 @@ export class RenderUnit implements KeyReader {
     this.#revision = output.revision;
     if (output.content !== undefined) onOutput?.(this.resource.dest, output.sealed ?? output.content);
     const isKnown = this.#written?.version === output.version;
-    if (onOutput !== undefined || (isKnown && !this.#mustCompare)) return undefined;
+    if (onOutput !== undefined || (isKnown && !this.#mustCompare && !this.file.mustReload)) return undefined;
     this.#mustCompare = false;
     let file: StagedFile | undefined;
     try {

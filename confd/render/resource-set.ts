@@ -22,6 +22,7 @@ import { Pacing, type PacingHost, type PacingSettings } from './pacing.ts';
 import { describeTemplate } from './publication.ts';
 import type { RenderUnit } from './render-unit.ts';
 import { findRolloutConflict, readsServices } from './rollout-conflict.ts';
+import type { SavedRecords } from './saved-records.ts';
 import type { TemplateRun } from './template-run.ts';
 import { TemplateTargets } from './template-targets.ts';
 import type { KeyReaderIndex, UnitStatus } from './unit-types.ts';
@@ -48,6 +49,7 @@ export interface SharedPacing {
 
 export class ResourceSet {
   readonly resource: Resource;
+  readonly records: SavedRecords;
   /** Set while the resource takes turns by default. */
   sharedPacing: SharedPacing | undefined;
   /** Set if the resource takes turns because of `max_parallel`. */
@@ -79,6 +81,7 @@ export class ResourceSet {
     host: PacingHost,
   ) {
     this.resource = resource;
+    this.records = accepted.records;
     this.#cache = templates;
     this.#host = host;
     this.#settings = settings;
@@ -102,7 +105,8 @@ export class ResourceSet {
     this.#needsRejections = settings.syncOnly;
     if (reload.haproxySocket !== undefined) this.#liveUpdater = new LiveUpdater(reload.haproxySocket, settings);
     if (!isPaced || !runsCommands) return;
-    if (settings.rolloutStore !== undefined) this.#ownPacing = new Pacing(resource, this.units, settings, host);
+    if (settings.rolloutStore !== undefined)
+      this.#ownPacing = new Pacing(resource, this.units, this.records, settings, host);
     else
       settings.log.warn(
         { file: resource.file },
@@ -304,7 +308,7 @@ export class ResourceSet {
 
   /** Identifies the content of each file's last render. */
   get outputVersions(): (string | undefined)[] {
-    return this.#units.map(({ output }) => output?.version);
+    return this.units.map(({ output }) => output?.version);
   }
 
   /** Describes each template for `--publish`. `directory` contains the resource files. */

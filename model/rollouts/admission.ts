@@ -33,14 +33,14 @@ export interface Group {
   readonly pauses: readonly Pause[];
 }
 
-export type Admission =
+export type MoveDecision =
   | { readonly kind: 'stay'; readonly untilMs?: number; readonly awaitsTurns?: boolean }
   /** `free` needs no turn. `take` takes one at once, or keeps the one that it has. `queue` waits for {@link hasFreeTurn}. */
   | { readonly kind: 'free' | 'take' | 'queue'; readonly to: MoveEvent['to'] };
 
-const STAY: Admission = { kind: 'stay' };
+const STAY: MoveDecision = { kind: 'stay' };
 
-const admitAt = (dueMs: number, nowMs: number, admission: Admission): Admission =>
+const admitAt = (dueMs: number, nowMs: number, admission: MoveDecision): MoveDecision =>
   nowMs < dueMs ? { kind: 'stay', untilMs: dueMs } : admission;
 
 function runsEndedCanary({ wanted, target }: State): boolean {
@@ -69,7 +69,7 @@ export function findPause(state: State, group: Group): Pause | undefined {
   });
 }
 
-export function decideAdmission(state: State, group: Group, nowMs: number): Admission {
+export function decideMove(state: State, group: Group, nowMs: number): MoveDecision {
   const { phase, outlook, wanted, health, troubleMs, failure, trial } = state;
   if (outlook === undefined || failure?.halt === 'pending') return STAY;
   const isHalted = outlook.halt !== undefined || findPause(state, group) !== undefined;
@@ -89,13 +89,14 @@ export function decideAdmission(state: State, group: Group, nowMs: number): Admi
   }
   const isRetry = failure !== undefined && failure.retry.wasOpen === isOpen(state);
   const isStarting = isRetry ? health.kind === 'starting' : troubleMs === undefined;
-  if (isStarting && (isRetry || (!isOpen(state) && outlook.stableValues !== undefined))) return STAY;
+  // Only values that are known to be `stable` get the whole deadline. A snapshot can be of any age.
+  if (isStarting && (isRetry || (!isOpen(state) && outlook.stableValues?.change !== undefined))) return STAY;
   const dueMs = Math.max((troubleMs ?? Number.NEGATIVE_INFINITY) + SUSTAINED_MS, isRetry ? failure.retry.atMs : 0);
   return admitAt(dueMs, nowMs, { kind: isOpen(state) ? 'free' : 'queue', to: 'newest' });
 }
 
 /** Rule 5. Also decides for an instance that can read the record, but not write it. */
-export function decideStart(state: State, isHalted: boolean, isTurnFree: boolean): Admission {
+export function decideStart(state: State, isHalted: boolean, isTurnFree: boolean): MoveDecision {
   const { wanted, target, outlook } = state;
   const stable = outlook?.stableValues;
   if (stable?.id === wanted.id) return { kind: 'free', to: 'newest' };
@@ -106,7 +107,7 @@ export function decideStart(state: State, isHalted: boolean, isTurnFree: boolean
 }
 
 /** Rule 4. The instances of a canary that has ended also return to `stable`, in turn, unless that is what has failed. */
-function decideDuringHalt(state: State, nowMs: number): Admission {
+function decideDuringHalt(state: State, nowMs: number): MoveDecision {
   const { phase, target, health, troubleMs, failure } = state;
   const { stableValues: stable, newestId } = state.outlook!;
   if (phase.kind !== 'running' || stable === undefined || stable.id === target.id) return STAY;

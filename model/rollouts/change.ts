@@ -25,7 +25,7 @@ export interface RolloutChange {
 }
 
 /** What a group rolls out. Each instance computes its own output for it. */
-export interface Version extends RolloutChange {
+export interface RolloutVersion extends RolloutChange {
   /** Random, so that a restore cannot reuse it. */
   readonly id: string;
   /** Identifies the last restart that an operator had asked for. */
@@ -53,7 +53,7 @@ export function isSameChange(a: RolloutChange | undefined, b: RolloutChange | un
 }
 
 /** A change that was stored without an ID is identified by its stamps. */
-export function isSameVersion(a: Version | undefined, b: Version | undefined): boolean {
+export function isSameVersion(a: RolloutVersion | undefined, b: RolloutVersion | undefined): boolean {
   if (a === undefined || b === undefined) return false;
   return a.id === b.id || ([a, b].some(({ id, revision }) => id === String(revision)) && isSameChange(a, b));
 }
@@ -93,8 +93,8 @@ function isChange(value: unknown): value is RolloutChange {
 }
 
 /** Returns undefined for anything but a change. */
-export function toVersion(value: unknown): Version | undefined {
+export function toVersion(value: unknown): RolloutVersion | undefined {
   if (!isChange(value)) return undefined;
-  const { id, restart } = value as Partial<Record<keyof Version, unknown>>;
+  const { id, restart } = value as Partial<Record<keyof RolloutVersion, unknown>>;
   return { ...value, id: isString(id) ? id : String(value.revision), restart: isString(restart) ? restart : undefined };
 }

@@ -4,7 +4,7 @@
  */
 import { isObject, isString, isStringList, parseObjectOrEmpty } from '../json.ts';
 import { RELEASES_PREFIX } from '../releases/prefixes.ts';
-import { toVersion, type Version } from './change.ts';
+import { toVersion, type RolloutVersion } from './change.ts';
 
 export interface Pause {
   readonly prefix: string;
@@ -28,7 +28,7 @@ export const isPause = (value: unknown): value is Pause => isObject(value) && [v
 /** Exempts one change in one group from a rule. */
 export interface Waiver {
   readonly group: string;
-  readonly change: Version;
+  readonly change: RolloutVersion;
 }
 
 export interface Resumption {

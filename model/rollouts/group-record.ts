@@ -2,9 +2,17 @@
  * Decides how an instance changes its group's record: rules 1 (Propose) and 6 (Promote), and the halts. Each function
  * returns the next record, or undefined if there is nothing to write.
  */
-import { isCanaryTrack, isSameVersion, isStoppedBy, matchesStamps, type RolloutChange, toBaseTrack } from './change.ts';
+import {
+  isCanaryTrack,
+  isSameVersion,
+  isStoppedBy,
+  matchesStamps,
+  type RolloutChange,
+  type RolloutVersion,
+  toBaseTrack,
+} from './change.ts';
 import { type InstanceRolloutState, isBehind, isSteady, type ValueSet } from './instance.ts';
-import { findNewest, type GroupRecord, type Halt, type StoredHalt, type StoredVersions } from './records.ts';
+import { findNewest, type RolloutRecord, type Halt, type StoredHalt, type StoredVersions } from './records.ts';
 
 type State = InstanceRolloutState<ValueSet>;
 
@@ -18,7 +26,7 @@ export interface Tracks {
 export function selectRecord(
   { versions, halts }: Tracks,
   track: string,
-): GroupRecord & { halt: StoredHalt | undefined } {
+): RolloutRecord & { halt: StoredHalt | undefined } {
   const { stable } = versions.get(toBaseTrack(track)) ?? {};
   const { candidate, isProven = false } = versions.get(track) ?? {};
   const halt = halts.find(({ change }) => change.track === track);
@@ -40,10 +48,10 @@ export function findSharedHalt({ halts }: Tracks, wanted: RolloutChange): Stored
 /** Rule 1. `restart` identifies the last restart that an operator has asked for, which does not end a halt. */
 export function propose(
   { wanted, target, health, outlook }: State,
-  record: GroupRecord,
+  record: RolloutRecord,
   restart: string | undefined,
   id: string,
-): GroupRecord | undefined {
+): RolloutRecord | undefined {
   const { candidate, halt } = record;
   const known = findNewest(record)?.restart;
   const isDue = wanted.id !== outlook!.newestId || (halt === undefined && (restart ?? known) !== known);
@@ -55,22 +63,38 @@ export function propose(
 }
 
 /** A failure replaces the halt of a pause. A version that has been replaced halts nothing. */
-export function halt(record: GroupRecord, cause: Halt): GroupRecord | undefined {
+export function halt(record: RolloutRecord, cause: Halt): RolloutRecord | undefined {
   const isHalted = record.halt !== undefined && (record.halt.pause === undefined || cause.pause !== undefined);
   if (isHalted || !isSameVersion(findNewest(record), cause.change)) return undefined;
   return { ...record, isProven: false, halt: cause };
 }
 
-/** Those who cannot compute an output take a halt for ended once its keys have changed, unless it follows them. */
-export function restampHalt({ wanted: { change } }: State, record: GroupRecord): GroupRecord | undefined {
-  const { halt: current } = record;
-  if (current === undefined || change === undefined || matchesStamps(current.change.stamps, change.stamps))
-    return undefined;
-  const { revision, stamps } = change;
-  return { ...record, halt: { ...current, change: { ...current.change, revision, stamps } } };
+/**
+ * Keeps the pointers up to date while the output stays the same. A release's number can arrive after its keys, and is the
+ * only way to find them once their history is compacted. Those who cannot compute an output would take a halt for ended
+ * once its keys have changed.
+ */
+export function refresh({ wanted: { change } }: State, record: RolloutRecord): RolloutRecord | undefined {
+  if (change === undefined) return undefined;
+  const { revision, stamps, releases } = change;
+  const renumber = (version: RolloutVersion | undefined): RolloutVersion | undefined =>
+    version?.track === change.track && matchesStamps(version.stamps, stamps) && hasLaterReleases(change, version)
+      ? { ...version, releases }
+      : version;
+  const [stable, candidate] = [renumber(record.stable), renumber(record.candidate)];
+  const halted = renumber(record.halt?.change);
+  const followed = halted && !matchesStamps(halted.stamps, stamps) ? { ...halted, revision, stamps } : halted;
+  const next = followed === record.halt?.change ? record.halt : { ...record.halt!, change: followed! };
+  const isSame = stable === record.stable && candidate === record.candidate && next === record.halt;
+  return isSame ? undefined : { ...record, stable, candidate, halt: next };
 }
 
-const runsCandidate = (state: State, { candidate, halt: current }: GroupRecord): boolean =>
+function hasLaterReleases({ releases }: RolloutChange, { releases: stored }: RolloutChange): boolean {
+  const gains = Object.keys({ ...releases, ...stored }).map((key) => (releases[key] ?? 0) - (stored[key] ?? 0));
+  return gains.some((gain) => gain > 0) && gains.every((gain) => gain >= 0);
+}
+
+const runsCandidate = (state: State, { candidate, halt: current }: RolloutRecord): boolean =>
   candidate !== undefined &&
   current === undefined &&
   isSteady(state) &&
@@ -78,7 +102,7 @@ const runsCandidate = (state: State, { candidate, halt: current }: GroupRecord):
   state.wanted.id === state.outlook!.newestId;
 
 /** A drained instance gets no requests, so it proves nothing. */
-export function prove(state: State, record: GroupRecord): GroupRecord | undefined {
+export function prove(state: State, record: RolloutRecord): RolloutRecord | undefined {
   const { candidate, stable, isProven } = record;
   if (isProven || !runsCandidate(state, record) || state.isDrained) return undefined;
   const isAffected = state.outlook!.isAffected || candidate!.restart !== stable?.restart;
@@ -86,7 +110,7 @@ export function prove(state: State, record: GroupRecord): GroupRecord | undefine
 }
 
 /** Rule 6, once the group has been without turns and queues for the probation. A canary never becomes `stable`. */
-export function promote(state: State, record: GroupRecord): GroupRecord | undefined {
+export function promote(state: State, record: RolloutRecord): RolloutRecord | undefined {
   const { candidate, isProven } = record;
   if (!isProven || !runsCandidate(state, record) || isCanaryTrack(candidate!.track)) return undefined;
   return { stable: candidate, candidate: undefined, isProven: false, halt: undefined };

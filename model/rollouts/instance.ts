@@ -10,10 +10,10 @@
  * the past: whether it was healthy when it began to move.
  */
 import { isClearlyHigher } from '../traffic/judge.ts';
-import { isCanaryTrack, isSameChange, type RolloutChange, type Version } from './change.ts';
+import { isCanaryTrack, isSameChange, type RolloutChange, type RolloutVersion } from './change.ts';
 import type { Blame } from './findings.ts';
 import { findRetryDelayMs, QUICK_HEALTHY_MS, RESUME_DELAY_MS, type RolloutPolicy } from './policy.ts';
-import { findNewest, type GroupRecord, type StoredHalt } from './records.ts';
+import { findNewest, type RolloutRecord, type StoredHalt } from './records.ts';
 
 /** An instance's output: the environment or the files that its application runs with. */
 export interface ValueSet {
@@ -24,7 +24,7 @@ export interface ValueSet {
 }
 
 /** The group's record as last read, and what its versions mean for this instance. Its halt may be another track's. */
-export interface Outlook<V> extends GroupRecord {
+export interface Outlook<V> extends RolloutRecord {
   readonly halt: StoredHalt | undefined;
   readonly stableValues: V | undefined;
   /** The ID of this instance's output for the newest version, if it is known. */
@@ -43,7 +43,7 @@ type Phase =
 
 export interface Trial<V> {
   /** Undefined if the instance cannot coordinate. */
-  readonly version: Version | undefined;
+  readonly version: RolloutVersion | undefined;
   readonly wasHealthy: boolean;
   /** Where a failure ends if `stable` is unknown, or is what has failed. */
   readonly previous: V | undefined;

@@ -2,7 +2,7 @@
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { StoreEntry } from '../store.ts';
-import type { Version } from './change.ts';
+import type { RolloutVersion } from './change.ts';
 import {
   ABANDONED_REASON,
   type Crash,
@@ -40,9 +40,9 @@ export interface GroupProgress extends GroupName {
   readonly turns: number;
   readonly halts: readonly ReportedHalt[];
   /** The changes that wait until more instances are serving. Empty if the group belongs to another prefix. */
-  readonly blocked: readonly Version[];
+  readonly blocked: readonly RolloutVersion[];
   /** The candidates that no instance has passed with. Empty if the group belongs to another prefix. */
-  readonly unproven: readonly Version[];
+  readonly unproven: readonly RolloutVersion[];
   /** The last restart that an operator has asked for. Set by `readRollouts`. */
   readonly restart?: string | undefined;
   /** The instances that keep crashing outside a rollout. */
@@ -55,8 +55,8 @@ interface GroupAccumulator extends GroupName {
   readonly members: Map<string, MemberRecord>;
   readonly records: MemberRecord[];
   readonly halts: ReportedHalt[];
-  readonly blocked: Version[];
-  readonly unproven: Version[];
+  readonly blocked: RolloutVersion[];
+  readonly unproven: RolloutVersion[];
   readonly crashes: Crash[];
   readonly turns: Map<string, ReportedHalt | undefined>;
   readonly alive: Set<string>;
@@ -192,7 +192,7 @@ export const findBlockedMember = ({
   members.find((member): member is MemberRecord & { shortage: Shortage } => member.shortage !== undefined);
 
 /** The versions that are held back for want of serving instances, or of a proof that instances which are down cannot give. */
-export function listForcible({ blocked, unproven, members }: GroupProgress): Version[] {
+export function listForcible({ blocked, unproven, members }: GroupProgress): RolloutVersion[] {
   const isDown = ({ availability }: MemberRecord): boolean => availability !== 'serving' && availability !== 'drained';
   return [...blocked, ...(members.some(isDown) ? unproven : [])];
 }

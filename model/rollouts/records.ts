@@ -7,7 +7,7 @@
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isString, parseObjectOrEmpty } from '../json.ts';
 import { SUBSCRIBERS_PREFIX } from '../releases/report.ts';
 import { decodeName } from '../renderer-report.ts';
-import { isStamps, type RolloutChange, type Stamps, toVersion, type Version } from './change.ts';
+import { isStamps, type RolloutChange, type Stamps, toVersion, type RolloutVersion } from './change.ts';
 import { isPause, type Pause } from './controls.ts';
 
 export interface GroupName {
@@ -78,7 +78,7 @@ export interface Turn {
   readonly id: string;
   readonly instance: string;
   /** Has the stamps that the instance had read. */
-  readonly change: Version;
+  readonly change: RolloutVersion;
   /** The change that the instance ran previously. */
   readonly previous?: RolloutChange | undefined;
   /** Set if an operator has asked for the restart. */
@@ -117,21 +117,21 @@ interface Call {
 
 export interface StoredVersions {
   /** Undefined in a first deployment. */
-  readonly stable: Version | undefined;
-  readonly candidate: Version | undefined;
+  readonly stable: RolloutVersion | undefined;
+  readonly candidate: RolloutVersion | undefined;
   /** Whether a serving instance has passed with the candidate since it was proposed or last halted. */
   readonly isProven: boolean;
 }
 
 /** `stable` is stored as `change`. */
-type EncodedVersions = Omit<StoredVersions, 'stable'> & { readonly change: Version | undefined };
+type EncodedVersions = Omit<StoredVersions, 'stable'> & { readonly change: RolloutVersion | undefined };
 
 /** One track's state. Its two keys are read and written together. */
-export interface GroupRecord extends StoredVersions {
+export interface RolloutRecord extends StoredVersions {
   readonly halt: Halt | undefined;
 }
 
-export const findNewest = (record: StoredVersions | undefined): Version | undefined =>
+export const findNewest = (record: StoredVersions | undefined): RolloutVersion | undefined =>
   record?.candidate ?? record?.stable;
 
 /** Lets a group remember a member that has vanished. */
@@ -196,7 +196,7 @@ export const ABANDONED_REASON = 'disappeared during its restart';
 /** Every halt needs a reason, although operators see the pause instead. */
 export const PAUSED_REASON = 'is held back by a pause';
 
-export const toStoredVersions = ({ stable, candidate, isProven }: GroupRecord): EncodedVersions => ({
+export const toStoredVersions = ({ stable, candidate, isProven }: RolloutRecord): EncodedVersions => ({
   change: stable,
   candidate,
   isProven,

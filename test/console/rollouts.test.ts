@@ -6,7 +6,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { SUBSCRIBERS_PREFIX } from '../../model/releases/prefixes.ts';
-import type { Version } from '../../model/rollouts/change.ts';
+import type { RolloutVersion } from '../../model/rollouts/change.ts';
 import {
   formatGroupPrefix,
   formatRecord,
@@ -40,7 +40,7 @@ const buildApiKeys = (
 /** The member record and the report of an instance that has read `change`. */
 function buildApiInstance(
   instance: string,
-  { stamps, releases }: Version,
+  { stamps, releases }: RolloutVersion,
   fields: Partial<RolloutMember> = {},
   unconfirmed = false,
 ): Keys {
@@ -85,11 +85,11 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     page.getByRole('region', { name: 'Instances', exact: true }).getByRole('row', { name }).waitFor();
   const waitForActions = (...names: string[]) =>
     expect.poll(() => page.getByRole('region', { name: 'Rollouts' }).locator('.btn').allTextContents()).toEqual(names);
-  const readChange = async (prefix: string, release: number): Promise<Version> => {
+  const readChange = async (prefix: string, release: number): Promise<RolloutVersion> => {
     const { kvs } = await client.range({ key: `${prefix}pool` });
     return { ...buildChange({ ...API, prefix }, kvs[0]!.mod_revision), releases: { [prefix]: release } };
   };
-  const publish = async (prefix: string, release: number): Promise<Version> => {
+  const publish = async (prefix: string, release: number): Promise<RolloutVersion> => {
     await client.put(`${prefix}pool`, `pool ${release}`);
     expect(await ctl('config', 'publish', prefix, '-m', `change ${release}`)).toMatchObject({ code: 0 });
     return readChange(prefix, release);
@@ -235,7 +235,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
   });
 
   it('records a failed release when replacing it, and rolls back to the last good one', async () => {
-    const halt = async (previous: Version, change: Version) =>
+    const halt = async (previous: RolloutVersion, change: RolloutVersion) =>
       put({
         ...buildApiInstance('api-1', change, { state: 'halted', runs: 1 }),
         ...buildApiKeys('halts', 'track', {

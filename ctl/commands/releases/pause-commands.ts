@@ -94,7 +94,7 @@ async function pause(context: Context, args: readonly string[]): Promise<void> {
     context.warn("Warning: cannot confirm the pause: no permission to read the instances' reports");
     return;
   }
-  warnUnpausableMembers(context, groups);
+  warnUnpausableMembers(context, groups, byteStringToUtf8(prefix));
   const unpaced = listUnpacedSubscribers((await readIfPermitted(store, reader.readSubscribers(state))) ?? [], groups);
   if (unpaced.length > 0)
     context.warn(

@@ -4,7 +4,6 @@ import type { ReleaseState } from '../../../model/releases/state.ts';
 import type { Row } from '../../../model/rollout-status/rows.ts';
 import { listPauseIgnorers } from '../../../model/rollout-status/unpausable.ts';
 import {
-  listUnpausableNames,
   countUpdatedMembers,
   findBlockedMember,
   type GroupProgress,
@@ -31,8 +30,8 @@ export const listNames = (rows: readonly Row[]): string[] => [...new Set(rows.ma
 
 export const toRowJson = ({ name, state, cause, group }: Row): object => ({ name, state, cause, group: group?.group });
 
-export function warnUnpausableMembers(context: Context, groups: readonly GroupProgress[], paused?: string): void {
-  const names = paused === undefined ? listUnpausableNames(groups) : listPauseIgnorers(groups, paused);
+export function warnUnpausableMembers(context: Context, groups: readonly GroupProgress[], paused: string): void {
+  const names = listPauseIgnorers(groups, paused);
   if (names.length === 0) return;
   const list = sanitizeForTerminal(formatNameList(names));
   context.warnOnce(`Warning: these instances cannot read the releases, and so ignore the pause:\n  ${list}`);

@@ -21,7 +21,7 @@ it('loads a version that an instance with wider permissions has recorded', async
     return client;
   }) as [Client, Client];
   const read = (client: Client) =>
-    readChange(client, ['/shop', '/shop/'], { revision: 2, releases: {}, canaries: [] }, {});
+    readChange(client, ['/shop', '/shop/'], { revision: 2, releases: {}, canaries: [] }, undefined, {});
 
   const baseline = await loadVersion(shop, await read(root), await read(shop), {});
   expect(baseline?.values).toEqual(new Map([['/shop/pool', '10']]));

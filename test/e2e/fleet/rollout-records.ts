@@ -1,5 +1,5 @@
 /** Builds the keys of a rollout group, so that tests can simulate a group without running its processes. */
-import type { Version } from '../../../model/rollouts/change.ts';
+import type { RolloutVersion } from '../../../model/rollouts/change.ts';
 import {
   formatGroupPrefix,
   formatRecord,
@@ -10,7 +10,7 @@ import {
 import type { Keys } from '../../model/fleet/keys.ts';
 
 /** Builds the state of a prefix whose only key was written at `revision`. */
-export function buildChange({ prefix }: GroupName, revision: number): Version {
+export function buildChange({ prefix }: GroupName, revision: number): RolloutVersion {
   return { id: `version-${revision}`, track: 'track', revision, stamps: { [prefix]: [revision, 1] }, releases: {} };
 }
 
@@ -26,14 +26,14 @@ export function buildMemberKeys(
 export function buildHaltKeys(
   group: GroupName,
   instance: string,
-  change: Version,
+  change: RolloutVersion,
   reason = 'exited with status 1',
 ): Keys {
   const record = formatRecord({ id: `halt-${change.revision}`, instance, change, reason });
   return { [formatGroupPrefix(group) + SECTIONS.halts + change.track]: record };
 }
 
-export function buildTurnKeys(group: GroupName, instance: string, change: Version, isAlive: boolean): Keys {
+export function buildTurnKeys(group: GroupName, instance: string, change: RolloutVersion, isAlive: boolean): Keys {
   const directory = formatGroupPrefix(group);
   return {
     [directory + SECTIONS.turns + instance]: formatRecord({ id: `turn-${change.revision}`, instance, change }),

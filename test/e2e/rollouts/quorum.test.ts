@@ -1,5 +1,4 @@
 /** Three etcd members, each supervised by a renderer, keep their quorum through rollouts while a client writes. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, type TestContext } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';

@@ -3,7 +3,7 @@
  * compares it with what the applications really run.
  */
 import { formatCanaryKey, formatConfigurationKey, formatPauseKey } from '../../../../model/releases/key-layout.ts';
-import { formatTrack, type Version } from '../../../../model/rollouts/change.ts';
+import { formatTrack, type RolloutVersion } from '../../../../model/rollouts/change.ts';
 import { formatResumeKey } from '../../../../model/rollouts/controls.ts';
 import { QUICK_HEALTHY_MS, type RolloutPolicy, SUSTAINED_MS } from '../../../../model/rollouts/policy.ts';
 import {
@@ -28,8 +28,8 @@ const OPERATOR_KEYS = [formatResumeKey, formatPauseKey, formatCanaryKey, formatC
 interface Track {
   readonly versionsKey: string;
   readonly haltKey: string;
-  stable?: Version | undefined;
-  candidate?: Version | undefined;
+  stable?: RolloutVersion | undefined;
+  candidate?: RolloutVersion | undefined;
   /** The revision of the version that is halted. */
   haltedRevision?: number | undefined;
 }
@@ -163,7 +163,7 @@ export class InvariantChecker {
     }
   }
 
-  #checkChange({ stable: before, haltedRevision }: Track, stable: Version | undefined, isHalted: boolean): void {
+  #checkChange({ stable: before, haltedRevision }: Track, stable: RolloutVersion | undefined, isHalted: boolean): void {
     // Invariant 2: `stable` is never deleted, and only a proven version replaces it.
     const value = this.#findValue(stable);
     const isKept = before === undefined || before.id === stable?.id || this.#passedValues.has(value ?? '');
@@ -173,7 +173,7 @@ export class InvariantChecker {
     checkLater(!isEnded || this.#changedRevision > haltedRevision, 'halt-ends', () => 'a halt ends without a change');
   }
 
-  #findValue(version: Version | undefined): string | undefined {
+  #findValue(version: RolloutVersion | undefined): string | undefined {
     return version && this.#history.findLast(({ revision }) => revision <= version.revision)?.value;
   }
 }

@@ -14,7 +14,7 @@ import { Trace } from './trace.ts';
 const KINDS = { exec: ExecInstance, exec_cmd: RenderedInstance, reload_cmd: ReloadedInstance };
 const DEFAULT_STARTUP_MS = 2_000;
 /** Each host is this much slower than the one before, so the lowest number wins every race. */
-const [LATENCY_STEP_MS, STARTUP_STEP_MS] = [10, 100];
+const [LATENCY_STEP_MS, STARTUP_STEP_MS] = [5, 100];
 
 export function requireDuration(text: string | undefined): number {
   const ms = parseDuration(text ?? '');
@@ -50,7 +50,7 @@ export class World {
     const Kind = KINDS[requireChoice(kind, ['exec', 'exec_cmd', 'reload_cmd'])];
     const instance = new Kind(number, policy, startupMs + number * STARTUP_STEP_MS, this.trace, this.journal, settings);
     instance.setDependency((value) => this.#dependency(value));
-    fixLatency(instance.ip, number * LATENCY_STEP_MS);
+    fixLatency(instance.ip, number ** 2 * LATENCY_STEP_MS);
     this.instances.push(instance);
     connectRenderers(this.instances.filter((each) => each instanceof RenderedInstance));
   }
