@@ -108,11 +108,11 @@ export function decideStart(state: State, isHalted: boolean, isTurnFree: boolean
 
 /** Rule 4. The instances of a canary that has ended also return to `stable`, in turn, unless that is what has failed. */
 function decideDuringHalt(state: State, nowMs: number): MoveDecision {
-  const { phase, target, health, troubleMs, failure } = state;
-  const { stableValues: stable, newestId } = state.outlook!;
+  const { phase, target, health, troubleMs = nowMs, failure, outlook } = state;
+  const { stableValues: stable, newestId, halt } = outlook ?? {};
   if (phase.kind !== 'running' || stable === undefined || stable.id === target.id) return STAY;
-  if (health.kind === 'unhealthy') return admitAt(troubleMs! + SUSTAINED_MS, nowMs, { kind: 'free', to: 'stable' });
-  const hasFailed = stable.id === failure?.values.id || (stable.id === newestId && !state.outlook!.halt?.pause);
+  if (health.kind === 'unhealthy') return admitAt(troubleMs + SUSTAINED_MS, nowMs, { kind: 'free', to: 'stable' });
+  const hasFailed = stable.id === failure?.values.id || (stable.id === newestId && !halt?.pause);
   return health.kind === 'healthy' && runsEndedCanary(state) && !hasFailed ? { kind: 'queue', to: 'stable' } : STAY;
 }
 

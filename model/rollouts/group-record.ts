@@ -11,7 +11,7 @@ import {
   type RolloutVersion,
   toBaseTrack,
 } from './change.ts';
-import { type InstanceRolloutState, isBehind, isSteady, type ValueSet } from './instance.ts';
+import { type InstanceRolloutState, isBehind, isSteady, runsCanary, type ValueSet } from './instance.ts';
 import { findNewest, type RolloutRecord, type Halt, type StoredHalt, type StoredVersions } from './records.ts';
 
 type State = InstanceRolloutState<ValueSet>;
@@ -54,10 +54,10 @@ export function propose(
 ): RolloutRecord | undefined {
   const { candidate, halt } = record;
   const known = findNewest(record)?.restart;
-  const isDue = wanted.id !== outlook!.newestId || (halt === undefined && (restart ?? known) !== known);
+  const isDue = wanted.id !== outlook?.newestId || (halt === undefined && (restart ?? known) !== known);
   if (!isDue || wanted.change === undefined) return undefined;
   // The first version needs no proof, because there is nothing better to return to.
-  const isFirst = !record.stable && !halt && health.kind === 'healthy' && target.id === outlook!.newestId;
+  const isFirst = !record.stable && !halt && health.kind === 'healthy' && target.id === outlook?.newestId;
   const stable = (record.isProven || isFirst) && !isCanaryTrack(wanted.change.track) ? candidate : record.stable;
   return { stable, candidate: { ...wanted.change, id, restart: restart ?? known }, isProven: false, halt: undefined };
 }
@@ -84,7 +84,8 @@ export function refresh({ wanted: { change } }: State, record: RolloutRecord): R
   const [stable, candidate] = [renumber(record.stable), renumber(record.candidate)];
   const halted = renumber(record.halt?.change);
   const followed = halted && !matchesStamps(halted.stamps, stamps) ? { ...halted, revision, stamps } : halted;
-  const next = followed === record.halt?.change ? record.halt : { ...record.halt!, change: followed! };
+  const next =
+    record.halt && followed && followed !== record.halt.change ? { ...record.halt, change: followed } : record.halt;
   const isSame = stable === record.stable && candidate === record.candidate && next === record.halt;
   return isSame ? undefined : { ...record, stable, candidate, halt: next };
 }
@@ -99,19 +100,19 @@ const runsCandidate = (state: State, { candidate, halt: current }: RolloutRecord
   current === undefined &&
   isSteady(state) &&
   !isBehind(state) &&
-  state.wanted.id === state.outlook!.newestId;
+  state.wanted.id === state.outlook?.newestId;
 
 /** A drained instance gets no requests, so it proves nothing. */
 export function prove(state: State, record: RolloutRecord): RolloutRecord | undefined {
   const { candidate, stable, isProven } = record;
   if (isProven || !runsCandidate(state, record) || state.isDrained) return undefined;
-  const isAffected = state.outlook!.isAffected || candidate!.restart !== stable?.restart;
-  return isAffected && candidate!.local === state.wanted.change?.local ? { ...record, isProven: true } : undefined;
+  const isAffected = state.outlook?.isAffected || candidate?.restart !== stable?.restart;
+  return isAffected && candidate?.local === state.wanted.change?.local ? { ...record, isProven: true } : undefined;
 }
 
 /** Rule 6, once the group has been without turns and queues for the probation. A canary never becomes `stable`. */
 export function promote(state: State, record: RolloutRecord): RolloutRecord | undefined {
   const { candidate, isProven } = record;
-  if (!isProven || !runsCandidate(state, record) || isCanaryTrack(candidate!.track)) return undefined;
+  if (!isProven || !runsCandidate(state, record) || runsCanary(state.target)) return undefined;
   return { stable: candidate, candidate: undefined, isProven: false, halt: undefined };
 }

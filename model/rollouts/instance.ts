@@ -249,7 +249,7 @@ function followRecord<V extends ValueSet>(state: State<V>, outlook: Outlook<V>, 
   };
   // One instance's failing requests show that a turn in progress would fail them too.
   const isRecalled = outlook.halt?.isFinding && outlook.halt.change.id === trial?.version?.id;
-  const fallback = isRecalled && phase.kind === 'trying' && trial!.toleratedRate < 1 && findFallback(followed);
+  const fallback = isRecalled && phase.kind === 'trying' && trial?.toleratedRate !== 1 && findFallback(followed);
   if (fallback) return restartWith(followed, fallback, { kind: 'returning', hasTurn: hasTurn(state) });
   return { ...followed, trial: followTrial(followed, outlook) };
 }
@@ -309,8 +309,8 @@ function findFallback<V extends ValueSet>({ outlook, trial, target }: State<V>):
 }
 
 function withFailure<V extends ValueSet>(state: State<V>, reason: string, nowMs: number, isFinding = false): State<V> {
-  if (state.failure?.halt === 'pending') return state;
-  const trial = state.trial!;
+  const { trial, failure } = state;
+  if (trial === undefined || failure?.halt === 'pending') return state;
   const halt = trial.wasHealthy && trial.version !== undefined ? 'pending' : 'none';
   const retry = { atMs: nowMs + findRetryDelayMs(trial.failures), wasOpen: isOpen(state) };
   return { ...state, failure: { trial, values: state.target, reason, halt, retry, isFinding } };
@@ -320,7 +320,7 @@ function withFailure<V extends ValueSet>(state: State<V>, reason: string, nowMs:
 function fail<V extends ValueSet>(state: State<V>, cause: string, nowMs: number, isFinding = false): State<V> {
   const fallback = findFallback(state);
   if (fallback === undefined) {
-    const failed = state.trial!.wasHealthy ? withFailure(state, cause, nowMs, isFinding) : state;
+    const failed = state.trial?.wasHealthy ? withFailure(state, cause, nowMs, isFinding) : state;
     return isFinding ? endMove(failed) : giveUp(failed, Number.NEGATIVE_INFINITY);
   }
   const failed = withFailure(state, `${cause} and returned to its previous values`, nowMs, isFinding);
@@ -339,7 +339,7 @@ function noteHealth<V extends ValueSet>(
   if (!isHealthy && health.kind === 'unchecked') return { ...state, health: { kind: 'starting' } };
   if (isHealthy === (health.kind === 'healthy')) return state;
   if (isHealthy) return { ...state, health: { kind: 'healthy', sinceMs: nowMs, isSteady: false } };
-  if (phase.kind === 'trying' && trial!.wasHealthy) return fail(state, `became unhealthy${nameCheck(policy)}`, nowMs);
+  if (phase.kind === 'trying' && trial?.wasHealthy) return fail(state, `became unhealthy${nameCheck(policy)}`, nowMs);
   const unhealthy: State<V> = { ...state, health: { kind: 'unhealthy' }, troubleMs: state.troubleMs ?? nowMs };
   // The halt returns the instance to `stable` unless this is a blip.
   return phase.kind === 'running' && trial?.wasHealthy && state.failure === undefined
