@@ -155,7 +155,10 @@ export class Coordinator {
     const step = decideRollCall(list?.peers ?? [], required, performance.now());
     if (step.kind === 'listen') return { ranges, untilMs: step.untilMs };
     if (step.kind === 'confirmed') return this.#move(move, group, options, step.untilMs);
-    if (step.kind === 'call') return void (await this.#rollCall.call(step.peers, lease.id, options));
+    if (step.kind === 'call') {
+      await this.#rollCall.call(step.peers, lease.id, options);
+      return undefined;
+    }
     // A shortage is ordinary while another instance has a turn.
     if (list?.hasTurns) return { ranges };
     const shortage = withVanished(step.shortage, await this.#seats.listVanished(options));

@@ -53,6 +53,12 @@ export class VersionOutputs<T> {
     const { stable, candidate } = record;
     if (stable?.id !== this.#stable?.versionId)
       this.#stable = stable && { versionId: stable.id, values: await this.#findStable(stable, record, state, options) };
+    // An offer with the same output can have a later release number.
+    const { wanted } = state;
+    if (candidate === undefined && wanted.id === this.#stable?.values?.id && wanted.change?.track === stable?.track)
+      this.#stable = { ...this.#stable, values: wanted };
+    if (wanted.id === this.#candidate?.id && wanted.change?.track === candidate?.track)
+      this.#candidate = { ...this.#candidate, values: wanted };
     const stableValues = this.#stable?.values;
     if (candidate !== undefined && (candidate.id !== this.#candidate?.versionId || this.#hasArrived(record, state))) {
       const output = await this.#findCandidate(candidate, record, state, options);

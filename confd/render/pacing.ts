@@ -154,9 +154,11 @@ export class Pacing {
     return this.#isStarted && this.#rollout.state.startedMs === undefined && !this.#isWaitingToStart;
   }
 
-  /** Whether the rollout has yet to decide if a failure calls for the previous files. */
-  get isJudging(): boolean {
-    return this.#unjudgedFailures > 0;
+  /** Whether the rollout has yet to decide if a failure calls for other files, or they have yet to be written. */
+  get isSwitching(): boolean {
+    const isOutdated = ({ writtenVersion }: RenderUnit, index: number): boolean =>
+      writtenVersion !== this.#rollout.target.files[index]?.version;
+    return this.#unjudgedFailures > 0 || (this.isTargetDue && this.#units.some(isOutdated));
   }
 
   /** Whether the service is still being verified against the files on disk. */

@@ -107,6 +107,10 @@ export class RenderUnit implements KeyReader {
     return this.#output?.version === NO_FILE;
   }
 
+  get writtenVersion(): string | undefined {
+    return this.#written?.version;
+  }
+
   /** Whether the service has loaded the latest output. */
   get isInSync(): boolean {
     return !this.isPending && this.#written !== undefined && this.#written.version === this.#output?.version;

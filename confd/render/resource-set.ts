@@ -208,8 +208,7 @@ export class ResourceSet {
 
   /** Whether a rollout may be about to replace the files. */
   get isSwitching(): boolean {
-    const { isJudging = false, isTargetDue = false } = this.pacing ?? {};
-    return isJudging || (isTargetDue && this.#sets.every(({ disk }) => disk === 'loaded'));
+    return this.pacing?.isSwitching === true && !this.#isBlocked;
   }
 
   /** Whether closing the resource now would leave the service with files that its turn has not confirmed. */

@@ -14,7 +14,7 @@ import type { Environment } from '../../lib/flags/environment.ts';
 import { toErrorMessage } from '../../lib/log/log.ts';
 import { belongsToLayer } from '../../model/config/layers.ts';
 import { matchesStamps } from '../../model/rollouts/change.ts';
-import { hasTurn, runsCanary } from '../../model/rollouts/instance.ts';
+import { runsCanary } from '../../model/rollouts/instance.ts';
 import type { CommandConfig } from './command-config.ts';
 import { type UpdateAction, Updater } from './updater.ts';
 
@@ -166,11 +166,11 @@ export class PacedUpdater extends Updater {
     void this.config.rejectCanaries(new Error(`the command ${failure.reason}`));
   }
 
-  /** The snapshot holds `stable`, or in a first deployment, the last values with which the command was healthy. */
+  /** The snapshot holds `stable`, or in a first deployment, the values that a failure would end on. */
   async #save(): Promise<void> {
-    const { outlook, health, target } = this.#rollout.state;
-    const isFirst = outlook?.stable === undefined && health.kind === 'healthy' && !hasTurn(this.#rollout.state);
-    const keys = (isFirst ? target : outlook?.stableValues)?.payload.keys;
+    const { outlook, health, target, trial } = this.#rollout.state;
+    const isFirst = outlook?.stable === undefined && health.kind === 'healthy';
+    const keys = (isFirst ? (trial?.previous ?? target) : outlook?.stableValues)?.payload.keys;
     if (keys === undefined || keys === this.#savedSnapshot) return;
     this.#savedSnapshot = keys;
     await this.config.saveSnapshot(keys).catch((error: unknown) => {

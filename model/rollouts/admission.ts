@@ -84,7 +84,8 @@ export function decideMove(state: State, group: Group, nowMs: number): MoveDecis
   }
   if (health.kind === 'healthy') {
     // A program without checks is healthy between two crashes, and a failure of its turn would prove nothing.
-    const isTrusted = health.isSteady || (group.members === 0 && troubleMs === undefined && failure === undefined);
+    const isUntroubled = troubleMs === undefined && failure === undefined;
+    const isTrusted = health.isSteady || (isUntroubled && (group.members === 0 || isProven(state)));
     return isTrusted ? { kind: 'queue', to: 'newest' } : STAY;
   }
   const isRetry = failure !== undefined && failure.retry.wasOpen === isOpen(state);

@@ -350,7 +350,8 @@ function noteHealth<V extends ValueSet>(
 function noteExit<V extends ValueSet>(state: State<V>, { reason, isClean }: ApplicationExit, nowMs: number): State<V> {
   const { phase, trial, outlook } = state;
   // Workers exit by design. With no group to protect, a job may also finish within its turn.
-  const isByDesign = isClean && (phase.kind !== 'trying' || !trial?.wasHealthy || trial.isAlone);
+  const isByDesign =
+    isClean && (phase.kind !== 'trying' || !trial?.wasHealthy || (trial.isAlone && !runsCanary(state.target)));
   if (trial !== undefined && phase.kind !== 'returning' && !isByDesign) return fail(state, reason, nowMs);
   const exited = giveUp(state, isClean ? (state.troubleMs ?? nowMs) : Number.NEGATIVE_INFINITY);
   // Rule 4 needs no answer from the store.

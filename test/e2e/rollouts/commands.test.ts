@@ -219,7 +219,7 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
   it('waits for held instances, and names the expired ones', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publishOk('10');
-    await fleet.add('registrator exec', 3, { flags: ['--ttl', '2'] });
+    await fleet.add('registrator exec', 3, { flags: ['--ttl', '2', '--min-available', '0'] });
     await fleet.waitUntilSettled();
     fleet.write('web.ctmpl', '{{range service "web"}}{{.Port}}\n{{end}}');
     const flags = `--node ${fleet.endpoint} --node-name proxy --publish state --template ${fleet.directory}/web.ctmpl:${fleet.directory}/web`;

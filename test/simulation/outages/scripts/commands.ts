@@ -42,8 +42,9 @@ function publish(world: World, args: readonly string[]): Promise<void> {
 
 const forEachHost =
   (apply: (instance: Instance, world: World) => unknown): ScriptCommand =>
-  async (world, [names]) =>
-    void (await Promise.all(world.select(names).map((instance) => apply(instance, world))));
+  async (world, [names]) => {
+    await Promise.all(world.select(names).map(async (instance) => apply(instance, world)));
+  };
 
 function start(instance: Instance, { trace }: World): void {
   if (instance.isEnabled) throw new Error(`${instance.name} is already running`);
