@@ -1,6 +1,7 @@
 /** Derives what an instance reports to its group from its state. */
 import { toMemberState } from '../../model/rollouts/admission.ts';
 import { toAvailability } from '../../model/rollouts/availability.ts';
+import { isOnProbation } from '../../model/rollouts/group-record.ts';
 import { hasTurn, type InstanceRolloutState, isSteady, type ValueSet } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import type { RolloutMember, Shortage, StoredHalt, Turn } from '../../model/rollouts/records.ts';
@@ -8,7 +9,10 @@ import type { RolloutMember, Shortage, StoredHalt, Turn } from '../../model/roll
 type Releases = Readonly<Record<string, number>>;
 
 export interface RolloutMemberStatus
-  extends Pick<RolloutMember, 'state' | 'stamps' | 'reason' | 'availability' | 'check' | 'shortage' | 'restart'> {
+  extends Pick<
+    RolloutMember,
+    'state' | 'stamps' | 'reason' | 'availability' | 'check' | 'shortage' | 'restart' | 'isOnProbation'
+  > {
   readonly halt: StoredHalt | undefined;
   /** The releases of the wanted values, and of the values that the application is running with. */
   readonly releases: Releases;
@@ -44,6 +48,7 @@ export function toMemberStatus(
     check: health.kind === 'healthy' ? undefined : policy.healthCheck,
     shortage,
     restart,
+    isOnProbation: isOnProbation(instance) || undefined,
     blockedTurn: turn,
     isUnhealthy: !isSteady(instance) && !hasTurn(instance),
   };

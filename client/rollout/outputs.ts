@@ -32,6 +32,10 @@ interface Candidate<T> {
 const isAt = ({ change }: RolloutValues<unknown>, version: RolloutVersion): boolean =>
   change?.track === version.track && matchesStamps(change.stamps, version.stamps);
 
+/** Whether the values come from the candidate's templates, which `stable` did not have. */
+const isEdit = ({ change }: RolloutValues<unknown>, { stable, candidate }: RolloutRecord): boolean =>
+  candidate !== undefined && change?.local === candidate.local && change?.local !== stable?.local;
+
 export class VersionOutputs<T> {
   readonly #client: EtcdClient;
   readonly #source: OutputSource<T>;
@@ -75,10 +79,12 @@ export class VersionOutputs<T> {
   }
 
   /** Hosts receive a template edit one after another, which makes no new candidate. */
-  #hasArrived({ candidate, halt }: RolloutRecord, { wanted }: State<T>): boolean {
+  #hasArrived({ candidate, halt }: RolloutRecord, { wanted, target, failure }: State<T>): boolean {
+    const isTried = target.id === this.#candidate?.id && target.id !== this.#stable?.values?.id;
+    if (isTried || failure !== undefined) return false;
     const [earlier, { local }] = [this.#candidate?.values?.change, (halt?.change ?? candidate)!];
-    const isEdit = earlier !== undefined && earlier.local !== local && wanted.change?.local === local;
-    return isEdit && local === candidate!.local && isAt(wanted, candidate!);
+    const isNew = earlier !== undefined && earlier.local !== local && wanted.change?.local === local;
+    return isNew && local === candidate!.local && isAt(wanted, candidate!);
   }
 
   async #findStable(
@@ -98,8 +104,8 @@ export class VersionOutputs<T> {
     if (recalled !== undefined)
       return recalled.id === wanted.id ? wanted : toValues(recalled, recalled.origin && version);
     return (
-      [...(earlier ? [earlier] : []), ...known].find((values) => isAt(values, version)) ??
-      (await this.#load(version, wanted, options)) ??
+      [...(earlier ? [earlier] : []), ...known].find((values) => isAt(values, version) && !isEdit(values, record)) ??
+      (await this.#loadStable(version, record, wanted, options)) ??
       earlier ??
       (substitute && toValues(substitute))
     );
@@ -122,6 +128,16 @@ export class VersionOutputs<T> {
     // Only an output that is known to differ ends a halt.
     const isSameRelease = JSON.stringify(version.releases) === JSON.stringify(wanted.change.releases);
     return loaded ?? (halt !== undefined && isSameRelease ? wanted : undefined);
+  }
+
+  async #loadStable(
+    version: RolloutVersion,
+    record: RolloutRecord,
+    wanted: RolloutValues<T>,
+    options: CallOptions,
+  ): Promise<RolloutValues<T> | undefined> {
+    const loaded = await this.#load(version, wanted, options);
+    return loaded?.id === wanted.id && isEdit(wanted, record) ? undefined : loaded;
   }
 
   async #load(

@@ -4,7 +4,8 @@ import { formatCanaryKey } from '../../model/releases/key-layout.ts';
 import { findPause } from '../../model/rollouts/admission.ts';
 import { isSameVersion } from '../../model/rollouts/change.ts';
 import { halt, promote, propose, prove, refresh, selectRecord } from '../../model/rollouts/group-record.ts';
-import { PROBATION_MS, RECONNECT_GRACE_MS } from '../../model/rollouts/policy.ts';
+import { needsRestart } from '../../model/rollouts/instance.ts';
+import { findProbationMs, RECONNECT_GRACE_MS } from '../../model/rollouts/policy.ts';
 import {
   ABANDONED_REASON,
   findNewest,
@@ -18,6 +19,9 @@ import { type CoordinatedInstance, createTurn } from './coordinated-instance.ts'
 import type { GroupSnapshot } from './group-reader.ts';
 import type { GroupStore } from './group-store.ts';
 import { areStampsCurrent } from './stamps.ts';
+
+/** Limits the reads of the instances that wait for the others to finish. */
+const RECHECK_MS = 15_000;
 
 /** Something that has been observed since a time, and that changes whenever `revision` does. */
 interface Observation {
@@ -78,7 +82,12 @@ export class RecordKeeper {
     // A pause takes effect as a halt, which reaches the instances that cannot see the pause, and appears in every view.
     if (pause !== undefined && version !== undefined && (proposal || outlook?.halt === undefined)) {
       const previous = state.phase.kind === 'stopped' ? outlook?.stableValues : target;
-      const turn = createTurn(this.#instance, wanted, { version, previous, wasHealthy: true, isRestart: false });
+      const turn = createTurn(this.#instance, wanted, {
+        version,
+        previous,
+        wasHealthy: true,
+        isRestart: needsRestart(state),
+      });
       next = halt(next ?? record, { ...turn, reason: PAUSED_REASON, pause }) ?? next;
     }
     if ((ended ?? next) === undefined || !(await this.#instance.hasCurrentInputs(options))) return false;
@@ -132,7 +141,10 @@ export class RecordKeeper {
     const isQuiet = promoted !== undefined && !group.isTurnStored && group.turnCount + group.waiting === 0;
     this.#quiet = isQuiet ? observe(this.#quiet, `${record.candidate!.id} ${group.lastTurnRevision}`) : undefined;
     // A turn wakes only the next instance, so the others look again later.
-    const isOver = promoted !== undefined && this.#isDue((this.#quiet?.sinceMs ?? performance.now()) + PROBATION_MS);
+    const dueMs = this.#quiet
+      ? this.#quiet.sinceMs + findProbationMs(this.#instance.policy)
+      : performance.now() + RECHECK_MS;
+    const isOver = promoted !== undefined && this.#isDue(dueMs);
     const next: RolloutRecord | undefined = isOver
       ? promoted
       : proven && this.#instance.confirmHealth()

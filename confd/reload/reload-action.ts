@@ -72,7 +72,14 @@ async function signalContainer(name: string, signal: NodeJS.Signals, timeoutMs: 
   );
 }
 
-async function signalProcess(pidFile: string, signal: NodeJS.Signals): Promise<CommandResult> {
+/** A process of another user cannot be signaled, but is running. */
+export const isProcessRunning = (pidFile: string): Promise<boolean> =>
+  signalProcess(pidFile, 0).then(
+    () => true,
+    (error: NodeJS.ErrnoException) => error.code === 'EPERM',
+  );
+
+async function signalProcess(pidFile: string, signal: NodeJS.Signals | 0): Promise<CommandResult> {
   const content = await readFile(pidFile, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
     throw new Error(`${pidFile} does not exist; start the service, or correct reload_pid_file`);

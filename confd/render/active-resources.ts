@@ -75,9 +75,10 @@ export class ActiveResources {
     return this.#deferredEdits.size > 0;
   }
 
-  /** Returns the definition in use, if the resource can take part in rollouts. */
+  /** Returns the definition in use, if the resource is taking turns. */
   findRolloutResource(id: string): Resource | undefined {
-    return this.#rolloutSets.get(id)?.set.resource;
+    const set = this.#rolloutSets.get(id)?.set;
+    return set?.pacing && set.resource;
   }
 
   /**

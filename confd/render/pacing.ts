@@ -11,11 +11,12 @@ import type { Logger } from '../../lib/log/log.ts';
 import { runCommand } from '../../lib/process/command.ts';
 import type { RolloutVersion } from '../../model/rollouts/change.ts';
 import { hasTurn, isSteady } from '../../model/rollouts/instance.ts';
-import { PROBATION_MS } from '../../model/rollouts/policy.ts';
+import { STARTUP_MS } from '../../model/rollouts/policy.ts';
 import type { MemberState } from '../../model/rollouts/records.ts';
 import type { Failure } from '../events.ts';
 import type { KeySource } from '../keys/key-source.ts';
 import { inScope } from '../keys/scope.ts';
+import { isProcessRunning } from '../reload/reload-action.ts';
 import type { SetStatus } from '../reload/set-status.ts';
 import type { Resource } from '../resources/template-resource.ts';
 import { type Files, identifyFiles } from './output.ts';
@@ -346,29 +347,39 @@ export class Pacing {
 
   /** Another host relies on the service, or this host's own turn depends on whether it is serving. */
   #needsProbe(): boolean {
-    return this.#rollout.isBlocked || performance.now() - this.#calledMs < PROBATION_MS;
+    return this.#rollout.isBlocked || performance.now() - this.#calledMs < STARTUP_MS;
   }
 
   #startProbing(isProbed: boolean): void {
-    if (this.#resource.reload.probeCommand === undefined || this.#probeLoop !== undefined) return;
+    const { probeCommand, action } = this.#resource.reload;
+    if ((probeCommand === undefined && action?.kind !== 'process') || this.#probeLoop !== undefined) return;
     this.#isProbePassing = false;
     this.#probeLoop = this.#probe(isProbed).finally(() => (this.#probeLoop = undefined));
   }
 
-  /** Repeats `probe_cmd` until the service is steady and out of probation, and no rollout depends on it. */
+  /** Without `probe_cmd`, a service with a PID file is healthy while its process runs. */
+  async #check(signal: AbortSignal): Promise<boolean> {
+    const { probeCommand, probeTimeoutMs, action } = this.#resource.reload;
+    if (probeCommand !== undefined) return (await runCommand(probeCommand, probeTimeoutMs, signal)).ok;
+    return action?.kind === 'process' && isProcessRunning(action.pidFile);
+  }
+
+  /** Repeats the check until the service is steady and out of probation, and no rollout depends on it. */
   async #probe(isProbed: boolean): Promise<void> {
-    const { probeCommand, probeTimeoutMs } = this.#resource.reload;
     const { signal } = this.#closed;
+    const message = this.#resource.reload.probeCommand
+      ? 'probe_cmd failed'
+      : 'the process in reload_pid_file has exited';
     if (isProbed) await sleep(PROBE_INTERVAL_MS, signal);
     for (let failures = 0; !signal.aborted; await sleep(PROBE_INTERVAL_MS, signal)) {
       const { state } = this.#rollout;
       const { startedMs } = state;
       if (startedMs === undefined) continue;
-      const isOnProbation = state.trial?.wasHealthy || performance.now() - startedMs < PROBATION_MS;
+      const isOnProbation = state.trial?.wasHealthy || performance.now() - startedMs < STARTUP_MS;
       if (isSteady(state) && !isOnProbation && !this.#needsProbe()) return;
       const probedMs = performance.now();
       this.#isHealthInDoubt = true;
-      const { ok } = await runCommand(probeCommand!, probeTimeoutMs, signal);
+      const ok = await this.#check(signal);
       if (signal.aborted || this.#rollout.state.startedMs !== startedMs) continue;
       // The service may be healthy with its previous files, and the next retry reloads it.
       if (ok && this.isVerifying && !this.#isLoaded) continue;
@@ -378,7 +389,7 @@ export class Pacing {
       if (!ok && this.#host.hasReloadedSince(probedMs)) continue;
       failures = ok ? 0 : failures + 1;
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
-      if (!ok && !this.isDeferring) this.#failureCause = { stage: 'reload', message: 'probe_cmd failed' };
+      if (!ok && !this.isDeferring) this.#failureCause = { stage: 'reload', message };
       this.#rollout.noteHealth(ok);
     }
   }

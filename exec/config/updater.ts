@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Environment } from '../../lib/flags/environment.ts';
 import type { Logger } from '../../lib/log/log.ts';
-import { PROBATION_MS } from '../../model/rollouts/policy.ts';
+import { STARTUP_MS } from '../../model/rollouts/policy.ts';
 import type { ChangeAction, CommandConfig } from './command-config.ts';
 
 export type UpdateAction = Exclude<ChangeAction, 'ignore'>;
@@ -74,7 +74,7 @@ export class Updater {
     // A command that has been restarted is assumed to be a server, so any exit is a failure.
     if ((status === 0 && isFirst) || onChange === 'ignore') return false;
     const reason = new Error(`the command exited with status ${status}`);
-    const hasFailedToStart = status !== 0 && performance.now() - this.#startedMs < PROBATION_MS;
+    const hasFailedToStart = status !== 0 && performance.now() - this.#startedMs < STARTUP_MS;
     if (!(await config.rejectCanaries(reason)) && !(hasFailedToStart && (await config.rejectDrift(reason))))
       return false;
     this.log.error({ status }, 'the command exited with a canary or drifted keys; returning to the stable release');

@@ -137,7 +137,8 @@ export class RolloutWait {
     if (awaited.some((row) => !isFinished(row) && !FINAL_CAUSES.includes(row.cause))) return { kind: 'pending' };
     if (causes.has('unhealthy') || causes.has('crashing')) return { kind: 'unhealthy' };
     if (causes.has('drift')) return { kind: 'unconfirmable' };
-    if (rows.some(({ group }) => group !== undefined && group.turns > 0)) return { kind: 'pending' };
+    // Until the promotion, an instance could still return to values that the caller is about to revoke.
+    if (rows.some(({ group, member }) => (group?.turns ?? 0) > 0 || member?.isOnProbation)) return { kind: 'pending' };
     return { kind: causes.has('unconfirmed') && this.#options.requiresConfirmation ? 'unconfirmed' : 'complete' };
   }
 

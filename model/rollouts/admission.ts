@@ -76,6 +76,7 @@ export function decideMove(state: State, group: Group, nowMs: number): MoveDecis
   if (phase.kind === 'stopped') return decideStart(state, isHalted, group.turnCount === 0);
   if (isHalted) return decideDuringHalt(state, nowMs);
   if (!isBehind(state) || wanted.id !== outlook.newestId || health.kind === 'unchecked') return STAY;
+  if (wanted.id === state.withheldId && wanted.id !== state.target.id) return STAY;
   if (nowMs < state.admittedMs) return { kind: 'stay', untilMs: state.admittedMs };
   if (hasTurn(state)) {
     if (trial?.version?.id === findNewest(outlook)?.id) return STAY;
@@ -109,10 +110,19 @@ export function decideStart(state: State, isHalted: boolean, isTurnFree: boolean
 
 /** Rule 4. The instances of a canary that has ended also return to `stable`, in turn, unless that is what has failed. */
 function decideDuringHalt(state: State, nowMs: number): MoveDecision {
-  const { phase, target, health, troubleMs = nowMs, failure, outlook } = state;
+  const { phase, wanted, target, health, troubleMs = nowMs, failure, outlook } = state;
   const { stableValues: stable, newestId, halt } = outlook ?? {};
-  if (phase.kind !== 'running' || stable === undefined || stable.id === target.id) return STAY;
-  if (health.kind === 'unhealthy') return admitAt(troubleMs + SUSTAINED_MS, nowMs, { kind: 'free', to: 'stable' });
+  if (phase.kind !== 'running' || stable === undefined) return STAY;
+  const sustainedMs = troubleMs + SUSTAINED_MS;
+  if (stable.id === target.id) {
+    // A password in `stable` may have been revoked since the candidate was proven.
+    const isCure = health.kind === 'unhealthy' && halt?.wasProven && wanted.id === newestId && wanted.id !== stable.id;
+    const dueMs = Math.max(sustainedMs, failure?.halt === 'none' ? failure.retry.atMs : 0);
+    return isCure && halt.change.local === wanted.change?.local
+      ? admitAt(dueMs, nowMs, { kind: 'free', to: 'newest' })
+      : STAY;
+  }
+  if (health.kind === 'unhealthy') return admitAt(sustainedMs, nowMs, { kind: 'free', to: 'stable' });
   const hasFailed = stable.id === failure?.values.id || (stable.id === newestId && !halt?.pause);
   return health.kind === 'healthy' && runsEndedCanary(state) && !hasFailed ? { kind: 'queue', to: 'stable' } : STAY;
 }

@@ -35,26 +35,22 @@ export function selectRecord(
   return { stable, candidate: candidate ?? halted, isProven: isProven && halt === undefined, halt };
 }
 
-/** Another track's halt holds an instance back while the keys that they share are unchanged. A canary halts only canaries. */
+/** Another track's halt holds an instance back while the keys that they share are unchanged. */
 export function findSharedHalt({ halts }: Tracks, wanted: RolloutChange): StoredHalt | undefined {
-  return halts.find(
-    ({ change }) =>
-      (isCanaryTrack(wanted.track) || !isCanaryTrack(change.track)) &&
-      matchesStamps(change.stamps, wanted.stamps) &&
-      isStoppedBy(wanted, change),
-  );
+  return halts.find(({ change }) => matchesStamps(change.stamps, wanted.stamps) && isStoppedBy(wanted, change));
 }
 
 /** Rule 1. `restart` identifies the last restart that an operator has asked for, which does not end a halt. */
 export function propose(
-  { wanted, target, health, outlook }: State,
+  { wanted, target, health, outlook, withheldId }: State,
   record: RolloutRecord,
   restart: string | undefined,
   id: string,
 ): RolloutRecord | undefined {
   const { candidate, halt } = record;
   const known = findNewest(record)?.restart;
-  const isDue = wanted.id !== outlook?.newestId || (halt === undefined && (restart ?? known) !== known);
+  const isDue =
+    ![outlook?.newestId, withheldId].includes(wanted.id) || (halt === undefined && (restart ?? known) !== known);
   if (!isDue || wanted.change === undefined) return undefined;
   // The first version needs no proof, because there is nothing better to return to.
   const isFirst = !record.stable && !halt && health.kind === 'healthy' && target.id === outlook?.newestId;
@@ -66,7 +62,8 @@ export function propose(
 export function halt(record: RolloutRecord, cause: Halt): RolloutRecord | undefined {
   const isHalted = record.halt !== undefined && (record.halt.pause === undefined || cause.pause !== undefined);
   if (isHalted || !isSameVersion(findNewest(record), cause.change)) return undefined;
-  return { ...record, isProven: false, halt: cause };
+  const wasProven = record.isProven && cause.pause === undefined && !cause.isFinding;
+  return { ...record, isProven: false, halt: { ...cause, ...(wasProven && { wasProven }) } };
 }
 
 /**
@@ -103,11 +100,24 @@ const runsCandidate = (state: State, { candidate, halt: current }: RolloutRecord
   state.wanted.id === state.outlook?.newestId;
 
 /** A drained instance gets no requests, so it proves nothing. */
+function canProve({ outlook, wanted, isDrained }: State): boolean {
+  const { candidate, stable, isAffected } = outlook ?? {};
+  return (
+    !isDrained && candidate?.local === wanted.change?.local && (isAffected || candidate?.restart !== stable?.restart)
+  );
+}
+
 export function prove(state: State, record: RolloutRecord): RolloutRecord | undefined {
-  const { candidate, stable, isProven } = record;
-  if (isProven || !runsCandidate(state, record) || state.isDrained) return undefined;
-  const isAffected = state.outlook?.isAffected || candidate?.restart !== stable?.restart;
-  return isAffected && candidate?.local === state.wanted.change?.local ? { ...record, isProven: true } : undefined;
+  return !record.isProven && runsCandidate(state, record) && canProve(state)
+    ? { ...record, isProven: true }
+    : undefined;
+}
+
+/** Whether the instance has passed, and the promotion is only a matter of time. */
+export function isOnProbation(state: State): boolean {
+  const { outlook, trial, target } = state;
+  if (outlook === undefined || trial === undefined || runsCanary(target)) return false;
+  return runsCandidate(state, outlook) && (outlook.isProven || canProve(state));
 }
 
 /** Rule 6, once the group has been without turns and queues for the probation. A canary never becomes `stable`. */

@@ -87,6 +87,8 @@ export interface InstanceRolloutState<V> {
   readonly admittedMs: number;
   /** The last move, until it has failed or its version is no longer the candidate. */
   readonly trial: Trial<V> | undefined;
+  /** The ID of values whose templates have halted the group, while the fix has reached only other hosts. */
+  readonly withheldId: string | undefined;
   /** The ID of the values that the last move has left. */
   readonly undoId: string | undefined;
   /** The last restart on request that the application has had. */
@@ -144,6 +146,7 @@ export function createInstance<V extends ValueSet>(wanted: V, kept: V, isRunning
     outlook: undefined,
     admittedMs: nowMs,
     trial: undefined,
+    withheldId: undefined,
     undoId: undefined,
     restart: undefined,
     startedMs: isRunning ? nowMs : undefined,
@@ -204,7 +207,8 @@ export const hasTurn = ({ phase }: State): boolean => 'hasTurn' in phase && phas
 
 export const runsCanary = ({ change }: ValueSet): boolean => isCanaryTrack(change?.track ?? '');
 
-const needsRestart = ({ outlook, restart }: State): boolean => (findNewest(outlook)?.restart ?? restart) !== restart;
+export const needsRestart = ({ outlook, restart }: State): boolean =>
+  (findNewest(outlook)?.restart ?? restart) !== restart;
 
 /** Whether the application needs a restart in order to run the live inputs. */
 export const isBehind = (state: State): boolean => state.wanted.id !== state.target.id || needsRestart(state);
@@ -243,6 +247,7 @@ function followRecord<V extends ValueSet>(state: State<V>, outlook: Outlook<V>, 
   const followed: State<V> = {
     ...state,
     outlook,
+    withheldId: findWithheldId(state, outlook),
     admittedMs: isResumed && !isNew ? nowMs + RESUME_DELAY_MS : isAdmitted ? nowMs : state.admittedMs,
     restart: known === undefined ? (outlook.stable ?? newest)?.restart : state.restart,
     failure: failure?.halt !== 'pending' && failure?.trial.version && (isNew || isResumed) ? undefined : failure,
@@ -252,6 +257,17 @@ function followRecord<V extends ValueSet>(state: State<V>, outlook: Outlook<V>, 
   const fallback = isRecalled && phase.kind === 'trying' && trial?.toleratedRate !== 1 && findFallback(followed);
   if (fallback) return restartWith(followed, fallback, { kind: 'returning', hasTurn: hasTurn(state) });
   return { ...followed, trial: followTrial(followed, outlook) };
+}
+
+function findWithheldId(
+  { wanted, outlook: known, withheldId }: State,
+  { candidate }: Outlook<ValueSet>,
+): string | undefined {
+  const local = wanted.change?.local;
+  if (candidate === undefined) return withheldId === wanted.id ? withheldId : undefined;
+  const isHaltedHere = known?.halt?.change.local === local && !known?.halt?.pause && known?.newestId === wanted.id;
+  const isReplaced = isHaltedHere && candidate.id !== known?.candidate?.id;
+  return candidate.local !== local && (isReplaced || withheldId === wanted.id) ? wanted.id : undefined;
 }
 
 /** A trial passes on to a newer version with the same output, and probation ends once that output is `stable`. */

@@ -22,8 +22,8 @@ export const DEFAULT_POLICY: RolloutPolicy = {
   healthyDeadlineMs: 300_000,
 };
 
-/** A failure this soon after the last restart is still blamed on the new values. */
-export const PROBATION_MS = 30_000;
+/** How long an application is watched after its start, even outside a rollout. */
+export const STARTUP_MS = 30_000;
 /** Replaces `minHealthyMs` in a quick turn. The built-in proxy templates use an instance again within this time. */
 export const QUICK_HEALTHY_MS = 3_000;
 /** A shorter failure of the health check may be a blip, and is no reason to restart. */
@@ -37,6 +37,10 @@ export const RECONNECT_GRACE_MS = 10_000;
 export const RESUME_DELAY_MS = 3_000;
 /** How long a member that has vanished still counts. */
 export const VANISHED_MS = 3 * 24 * 3_600_000;
+
+/** How long after the last turn a failure is still blamed on the candidate. `--wait` waits for that long. */
+export const findProbationMs = ({ minHealthyMs }: RolloutPolicy): number =>
+  Math.min(minHealthyMs, DEFAULT_POLICY.minHealthyMs);
 
 const RETRY_MIN_MS = 30_000;
 const RETRY_MAX_MS = 240_000;

@@ -116,7 +116,14 @@ export function summarizeRollouts(entries: Iterable<StoredEntry>): GroupProgress
     } else if (section === 'halts') {
       const halt = parseHalt(toText(value));
       if (halt?.change.track !== name) continue;
-      const { id: _id, change: _change, previous: _previous, isRestart: _isRestart, ...summary } = halt;
+      const {
+        id: _id,
+        change: _change,
+        previous: _previous,
+        isRestart: _isRestart,
+        wasProven: _wasProven,
+        ...summary
+      } = halt;
       findOrCreateGroup(recordKey).halts.push({ ...summary, revision, record: halt });
     } else if (section === 'versions') {
       const { candidate, isProven } = parseVersions(toText(value));

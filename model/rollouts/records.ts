@@ -96,6 +96,8 @@ export interface Halt extends Turn {
   readonly pause?: Pause | undefined;
   /** Set if a load balancer has found `instance` failing real requests. */
   readonly isFinding?: boolean | undefined;
+  /** Set if the version was proven, and has not been found to harm an instance that passes its checks. */
+  readonly wasProven?: boolean | undefined;
 }
 
 export interface StoredHalt extends Halt {
@@ -188,6 +190,8 @@ export interface RolloutMember extends GroupName {
   readonly ignoresPause?: boolean | undefined;
   /** Set if the instance reads the load balancers' findings about it, so that they can halt a rollout. */
   readonly readsFindings?: boolean | undefined;
+  /** Set while a failure would still return the instance to `stable`, although it has passed. */
+  readonly isOnProbation?: boolean | undefined;
   /** The last restart on request that the application has had, or empty. Undefined if the instance ignores such requests. */
   readonly restart?: string | undefined;
 }
@@ -229,7 +233,7 @@ export function parseTurn(text: string): Turn | undefined {
 }
 
 export function parseHalt(text: string): Halt | undefined {
-  const [turn, { reason, log, pause, isFinding }] = [parseTurn(text), parseFields(text)];
+  const [turn, { reason, log, pause, isFinding, wasProven }] = [parseTurn(text), parseFields(text)];
   if (turn === undefined || !isString(reason)) return undefined;
   return {
     ...turn,
@@ -237,6 +241,7 @@ export function parseHalt(text: string): Halt | undefined {
     ...(isString(log) && { log }),
     ...(isPause(pause) && { pause }),
     ...(isFinding === true && { isFinding }),
+    ...(wasProven === true && { wasProven }),
   };
 }
 

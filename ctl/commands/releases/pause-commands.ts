@@ -1,8 +1,9 @@
 /** The `config pause`, `config resume` and `config restart` commands. */
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
-import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import { readsUnder } from '../../../model/releases/reads.ts';
 import { pauseRollouts, readPause, restartGroups, resumeRollouts } from '../../../model/rollouts/operations.ts';
 import {
   findBlockedMember,
@@ -12,7 +13,7 @@ import {
   listUnpacedSubscribers,
   type ReportedHalt,
 } from '../../../model/rollouts/progress.ts';
-import { readIfPermitted } from '../../../model/store.ts';
+import { readIfPermitted, type Store } from '../../../model/store.ts';
 import { formatDisplayKey } from '../../changes/change-format.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { allowBinaryArgs } from '../../input/raw-input.ts';
@@ -20,15 +21,18 @@ import { sanitizeForTerminal } from '../../output/columns.ts';
 import { unsupportedFormatError } from '../../output/print.ts';
 import { encodeJsonKey } from '../../output/text.ts';
 import { warnUnpausableMembers } from '../rollouts/format.ts';
-import { formatDetail, suggestResume } from '../rollouts/problems.ts';
+import { describePause, formatDetail, suggestResume } from '../rollouts/problems.ts';
 import { formatConfigCommand, suggestUndo } from '../rollouts/undo.ts';
 import { formatNameList } from '../services/format.ts';
+import { rethrowForUser } from './errors.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { getAuthor } from './publish.ts';
 import { openReader, openStore, parseConfigRef } from './releases.ts';
 import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
 
 type ResumeFlags = WaitFlags & { force?: boolean };
+
+const NO_RESTART = 'these instances take no turns on this prefix, or need an upgrade';
 
 export function addPauseCommands(config: Command, context: Context): void {
   allowBinaryArgs(config.command('pause [args...]'))
@@ -124,42 +128,63 @@ async function resume(context: Context, args: readonly string[], flags: ResumeFl
 
 async function restart(context: Context, args: readonly string[], flags: WaitFlags): Promise<void> {
   const prefix = await parsePrefix(context, 'restart', args);
-  const [store, name] = [openStore(context), formatDisplayKey(prefix)];
+  const [store, reader, name] = [openStore(context), openReader(context), formatDisplayKey(prefix)];
   const readers = await new ProgressReader(context.client, context.call).read(prefix);
-  const halted = readers.find(({ halts }) => halts.length > 0);
-  if (halted !== undefined || (await readPause(store, prefix)) !== undefined) {
-    const [halt] = halted?.halts ?? [];
-    const failure = new CommandError(`the rollouts of ${name} are ${halt && !halt.pause ? 'halted' : 'paused'}`);
-    const command = halted ? suggestResume(halted, halt) : formatConfigCommand('resume', byteStringToUtf8(prefix));
-    failure.hint = `first undo the change, or run ${command}`;
-    throw failure;
-  }
-  const groups = await restartGroups(store, prefix);
-  if (groups.length === 0) {
-    const failure = new CommandError(`no instance takes turns on ${name}`, Exit.INVALID_INPUT);
-    if (readers[0] !== undefined)
-      failure.hint = `a group belongs to its last prefix; run ${formatConfigCommand('restart', readers[0].prefix)}`;
-    throw failure;
-  }
-  const names = groups.map(({ group }) => group);
-  if (context.globals.format === 'json')
-    context.print(JSON.stringify({ prefix: toJsonKey(prefix), restarting: names }));
-  else
-    for (const group of names)
-      context.print(`Asked the instances of ${sanitizeForTerminal(group)} to restart in turn.`);
-  const subscribers = await readIfPermitted(
-    store,
-    openReader(context).readSubscribers(await openReader(context).readState(prefix)),
-  );
+  const released = await reader.resolvePrefix(prefix);
+  // Rejects a prefix that contains releases, for which the wait would fail after the request.
+  const state = flags.wait
+    ? await reader.readConfiguration(released).catch(rethrowForUser)
+    : await reader.readState(released);
+  await assertNotHalted(store, [released, prefix, ...readers.map((group) => utf8ToByteString(group.prefix))], readers);
+  const subscribers = (await readIfPermitted(store, reader.readSubscribers(state))) ?? [];
+  const isOwn = (group: GroupProgress): boolean => group.prefix.startsWith(byteStringToUtf8(prefix));
   const skipped = [
-    ...groups.flatMap(({ members }) => members.flatMap((each) => (each.restart === undefined ? each.instance : []))),
-    ...listUnpacedSubscribers(subscribers ?? [], readers).map((each) => each.name),
+    ...readers
+      .flatMap((group) => group.members.filter((each) => !isOwn(group) || each.restart === undefined))
+      .map(({ instance }) => instance),
+    ...listUnpacedSubscribers(
+      subscribers.filter(({ reads }) => readsUnder(reads, prefix)),
+      readers,
+    ).map((each) => each.name),
   ];
-  if (skipped.length > 0)
-    context.warn(
-      `Warning: these instances take no turns or need an upgrade, and do not restart:\n  ${formatNames(skipped)}`,
-    );
+  const other = readers.find((group) => !isOwn(group));
+  if (!readers.some((group) => isOwn(group) && group.members.length > 0)) {
+    const failure = new CommandError(`no instance takes turns on ${name}`, Exit.INVALID_INPUT);
+    if (other) failure.hint = `a group belongs to its last prefix; run ${formatConfigCommand('restart', other.prefix)}`;
+    throw failure;
+  }
+  const names = `  ${formatNames(skipped)}`;
+  if (skipped.length > 0 && flags.wait) {
+    const failure = new CommandError(`${NO_RESTART}:\n${names}`);
+    failure.hint = 'to restart the others, omit --wait';
+    throw failure;
+  }
+  const restarting = (await restartGroups(store, prefix)).map(({ group }) => group);
+  if (context.globals.format === 'json') context.print(JSON.stringify({ prefix: toJsonKey(prefix), restarting }));
+  else
+    for (const group of restarting)
+      context.print(`Asked the instances of ${sanitizeForTerminal(group)} to restart in turn.`);
+  if (skipped.length > 0) context.warn(`Warning: ${NO_RESTART}:\n${names}`);
   await waitForRollout(context, prefix, flags);
+}
+
+async function assertNotHalted(
+  store: Store,
+  prefixes: readonly ByteString[],
+  groups: readonly GroupProgress[],
+): Promise<void> {
+  const pauses = await Promise.all(
+    [...new Set(prefixes)].map((each) => readIfPermitted(store, readPause(store, each))),
+  );
+  const [pause, halted] = [pauses.find(Boolean), groups.find(({ halts }) => halts.length > 0)];
+  if (pause === undefined && halted === undefined) return;
+  const failure = new CommandError(
+    pause ? describePause(pause) : `the rollout of ${sanitizeForTerminal(halted!.group)} is halted`,
+  );
+  failure.hint = pause
+    ? `run ${formatConfigCommand('resume', pause.prefix)} first`
+    : `for the cause, run ${formatConfigCommand('status', halted!.prefix)}`;
+  throw failure;
 }
 
 function explainRefusal(prefix: ByteString, groups: readonly GroupProgress[]): CommandError {

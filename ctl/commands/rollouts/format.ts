@@ -59,7 +59,7 @@ export function describeGroup(group: GroupProgress, allRows: readonly Row[], sta
     ...limitLines(listMembers('restarting', 'unhealthy').map(describeMember)),
     // Instances usually crash with the same change, so its details appear once.
     ...limitLines(crashing.map(({ summary }) => `${summary}.`)),
-    ...(crashing[0]?.details ?? explainOutage(group, findReleasePrefix(group, state))),
+    ...(halts.length > 0 ? [] : (crashing[0]?.details ?? explainOutage(group, findReleasePrefix(group, state)))),
     // A pause halts the canaries and the other instances separately.
     ...halts
       .filter((halt) => !halt.pause || halt === halts.find(({ pause }) => pause))

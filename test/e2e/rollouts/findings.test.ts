@@ -1,6 +1,7 @@
 /** Tests which findings halt a rollout of real processes. The tests write the findings, as a load balancer would. */
 import { describe, expect, it, type TestContext } from 'vitest';
 import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
+import { formatGroupPrefix, SECTIONS } from '../../../model/rollouts/records.ts';
 import { type Finding, formatFindingPrefix, formatTrafficKey } from '../../../model/traffic/records.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, type Instance, type InstanceOptions, PREFIX, waitUntil } from './fleet.ts';
 
@@ -15,6 +16,8 @@ async function start(context: TestContext, size: number, options: InstanceOption
   return fleet;
 }
 
+const TICKET_KEY = `${formatGroupPrefix({ prefix: PREFIX, group: 'web' })}${SECTIONS.priorityQueue}test`;
+
 const formatId = ({ name, port }: Instance): string => `${name}:web:${port}`;
 
 async function report(fleet: Fleet, instance: string | undefined, fields: Partial<Finding> = {}): Promise<void> {
@@ -25,9 +28,17 @@ async function report(fleet: Fleet, instance: string | undefined, fields: Partia
 
 const clear = (fleet: Fleet) => fleet.ctlOk(`del --prefix ${formatTrafficKey('web', 'finding', '')}`);
 
+/** Rolls out a change, and keeps it on probation with a ticket that no instance holds. */
+async function rollOutOnProbation(fleet: Fleet, command: string): Promise<void> {
+  await fleet.ctlOk(`put ${TICKET_KEY} {}`);
+  await fleet.ctlOk(`config ${command}`);
+  const { length } = fleet.instances;
+  await fleet.waitForStatus(`running on ${length} of ${length} instance`);
+}
+
 /** Each instance has read the findings by the time that it has applied a later change. */
 async function expectNoHalt(fleet: Fleet, instances = fleet.instances): Promise<void> {
-  await fleet.ctlOk(`config publish ${PREFIX} marker=1 -m Test --wait`);
+  await rollOutOnProbation(fleet, `publish ${PREFIX} marker=1 -m Test`);
   for (const { process } of instances) expect(process.stderr).not.toMatch(/this instance failed \d+% of its requests/);
 }
 
@@ -40,12 +51,13 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
     await fleet.ctlOk(`put ${formatTrafficKey('web', 'routes', '1')} ${counted}`);
     expect((await fleet.publish('20', '--wait')).stderr).toContain('lb1 is watching the requests to web.\n');
 
+    await rollOutOnProbation(fleet, `publish ${PREFIX} pool=25 -m Test`);
     await report(fleet, formatId(first));
     await fleet.waitForStatus(
       'web-1 failed 20% of its requests (20 of 100, mostly 5xx responses; the other instances failed 0%) and still runs the new values.',
       'failing requests then no longer halt this change',
     );
-    await fleet.ctlOk(`config resume ${PREFIX} --wait`);
+    await rollOutOnProbation(fleet, `resume ${PREFIX}`);
     await report(fleet, formatId(second));
     await expectNoHalt(fleet, [second]);
   });
@@ -54,7 +66,7 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
     const fleet = await start(context, 2);
     const [first, second] = fleet.instances as [Instance, Instance];
     await report(fleet, formatId(first));
-    await fleet.ctlOk(`config publish ${PREFIX} pool=20 -m Test --wait`);
+    await rollOutOnProbation(fleet, `publish ${PREFIX} pool=20 -m Test`);
     await clear(fleet);
     await report(fleet, formatId(first));
     await report(fleet, formatId(second), { isSticky: true });
@@ -89,12 +101,12 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
   it('halts nothing after a rollback that skips a release', async (context) => {
     const fleet = await start(context, 1);
     for (const pool of ['20', '30']) await fleet.ctlOk(`config publish ${PREFIX} pool=${pool} -m Test --wait`);
-    await fleet.ctlOk(`config rollback ${PREFIX} --to 1 --wait`);
+    await rollOutOnProbation(fleet, `rollback ${PREFIX} --to 1`);
     await report(fleet, undefined);
     await expectNoHalt(fleet);
 
     await clear(fleet);
-    await fleet.ctlOk(`config publish ${PREFIX} pool=40 -m Test --wait`);
+    await rollOutOnProbation(fleet, `publish ${PREFIX} pool=40 -m Test`);
     await report(fleet, undefined);
     await fleet.waitForStatus(
       'web-1 failed 20% of its requests (20 of 100, mostly 5xx responses) and still runs the new values.',
@@ -109,6 +121,7 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
     expect(JSON.parse(stdout.trim().split('\n').at(-1)!).watchers).toEqual([
       { service: 'web', loadBalancers: ['lb1'], exempt: ['web-1'] },
     ]);
+    await rollOutOnProbation(fleet, `publish ${PREFIX} pool=30 -m Test`);
     await report(fleet, formatId(fleet.instances[0]!));
     await expectNoHalt(fleet);
   });
@@ -137,6 +150,7 @@ describe('a finding', CONCURRENT_TEST_OPTIONS, () => {
 
     await fleet.ctlOk('user add web --preset agent --service web');
     expect((await fleet.publish('30', '--wait')).stderr).toContain('lb1 is watching the requests to web.\n');
+    await rollOutOnProbation(fleet, `publish ${PREFIX} pool=40 -m Test`);
     await report(fleet, formatId(fleet.instances[0]!));
     await waitUntil(async () => expect(await fleet.status()).toContain('web-1 failed 20% of its requests'));
   });

@@ -1,6 +1,7 @@
 /** Measures a rollout and its rollback behind generated routes. This asserts speed, so only the soak tier runs it. */
 import { Agent } from 'node:http';
 import { expect, it } from 'vitest';
+import { DEFAULT_POLICY, findProbationMs } from '../../../model/rollouts/policy.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 import { SOAK_ONLY } from '../../support/tier.ts';
@@ -33,7 +34,8 @@ it('rolls back ten instances in half the time of the rollout, and fails no reque
     const [startMs, timer] = [performance.now(), setInterval(() => requests.push(send()), REQUEST_INTERVAL_MS)];
     context.onTestFinished(() => clearInterval(timer));
     await fleet.ctlOk(`config ${command} ${PREFIX} ${flags}`);
-    const seconds = (performance.now() - startMs) / 1_000;
+    // The probation follows the last turn, and is the same for both.
+    const seconds = (performance.now() - startMs - findProbationMs(DEFAULT_POLICY)) / 1_000;
     clearInterval(timer);
     const failed = (await Promise.all(requests)).filter(({ status, text }) => status !== 200 || text !== 'ok');
     console.log(`${command}: ${seconds.toFixed(1)} s, ${failed.length} of ${requests.length} requests failed`);

@@ -65,11 +65,11 @@ export class CapacityChecker {
   }
 
   /** `others` are the instances that are certainly in a turn. */
-  onRestart(instance: Instance, value: string, others: readonly Instance[]): void {
+  onRestart(instance: Instance, value: string, others: readonly Instance[], isTrial: boolean): void {
     const now = nowMs();
     const history = this.#getHistory(instance);
     const { name, servingSinceMs = now, healthLagMs } = instance;
-    const isNewTurn = history.turnValue === undefined;
+    const isNewTurn = history.turnValue === undefined && !isTrial;
     const isServing = now - servingSinceMs > healthLagMs + 1_000 && now - history.drainedMs > GRACE_MS;
     Object.assign(history, { turnValue: value, servedMs: NEVER });
     if (!isNewTurn || !isServing) return;

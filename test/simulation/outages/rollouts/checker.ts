@@ -8,7 +8,7 @@ import {
   type RolloutPolicy,
   SUSTAINED_MS,
 } from '../../../../model/rollouts/policy.ts';
-import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
+import { formatGroupPrefix, parseTurn, SECTIONS } from '../../../../model/rollouts/records.ts';
 import { canReach } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { STORE_HOST, type Store } from '../system/store.ts';
@@ -64,7 +64,10 @@ export class Checker implements Observer {
     this.observe();
     const others = [...this.#turns].flatMap(([other, turn]) => (other !== instance && turn.isProtected ? other : []));
     const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -RECOVERY_MS) >= RECOVERY_MS;
-    this.#capacity.onRestart(instance, value, isProtected ? others : []);
+    // An instance can be serving within the turn that it took while it was not, and restart again in that turn.
+    const turns = this.#store.list(GROUP_PREFIX + SECTIONS.turns).map(parseTurn);
+    const isTrial = turns.some((turn) => turn?.instance === instance.name && turn.wasUnhealthy);
+    this.#capacity.onRestart(instance, value, isProtected ? others : [], isTrial);
     const blipMs =
       instance.servingSinceMs === undefined && instance.isBroken
         ? nowMs() - (this.#stableMs.get(instance) ?? 0)
@@ -80,7 +83,7 @@ export class Checker implements Observer {
     const isUndo = this.#triedValues.get(instance)!.has(value);
     if (this.#turns.has(instance))
       Object.assign(this.#turns.get(instance)!, { restoredValue: isUndo ? value : undefined });
-    if (nowMs() - (instance.servingSinceMs ?? Number.POSITIVE_INFINITY) < instance.healthLagMs) return;
+    if (isTrial || nowMs() - (instance.servingSinceMs ?? Number.POSITIVE_INFINITY) < instance.healthLagMs) return;
     this.#turns.set(instance, { value, restoredValue: isUndo ? value : undefined, isProtected });
     const names = [...this.#turns].filter(([, turn]) => turn.isProtected).map(([{ name }]) => name);
     // A restore brings back records from earlier processes, which count until their leases expire.

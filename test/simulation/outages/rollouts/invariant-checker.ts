@@ -50,6 +50,8 @@ export class InvariantChecker {
   #resumption: string | undefined;
   readonly #passedValues = new Set<string>();
   readonly #runs = new Map<Instance, { value: string; version: string; isExempt: boolean; servedMs?: number }>();
+  /** The `stable` that could not be read when the instance started. */
+  readonly #withoutStable = new Map<Instance, string | undefined>();
   readonly #strandedSinceMs = new Map<Instance, number>();
 
   constructor(store: Store, operator: Operator, policy: RolloutPolicy, ranges: readonly string[]) {
@@ -95,7 +97,8 @@ export class InvariantChecker {
     const [base, canary] = this.#tracks;
     const { candidate } = value === this.#findValue(base.candidate) || !canary.candidate ? base : canary;
     const isForced = this.#operator.waivedValues.has(value);
-    const isExempt = isForced || base.stable === undefined || (isFirst && !this.isStableReadable);
+    if (isFirst) this.#withoutStable.set(instance, this.isStableReadable ? undefined : base.stable?.id);
+    const isExempt = isForced || base.stable === undefined || this.#withoutStable.get(instance) === base.stable.id;
     const earlier = this.#runs.get(instance);
     const isRetry = !isFirst && earlier?.value === value;
     const run = isRetry ? earlier : { value, version: `${candidate?.id} ${this.#overrides}`, isExempt };

@@ -89,9 +89,9 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
 async function checkFinalState(context: RolloutContext, minAvailable: number | undefined): Promise<void> {
   const { store, operator, checker, instances } = context.deps;
   const listEnabled = () => instances.filter(({ isEnabled }) => isEnabled);
-  // Scale-downs can leave too few instances for any rollout.
+  // Scale-downs can leave too few instances for any rollout, and a survivor waits for members that have vanished.
   for (const instance of instances)
-    if (!instance.isEnabled && listEnabled().length <= (minAvailable ?? 0)) instance.boot();
+    if (!instance.isEnabled && listEnabled().length <= (minAvailable ?? 1)) instance.boot();
   // The store may have just been restarted.
   await sleep(1_000);
   await operator.client.delete(formatOverrideKey(''), { prefix: true });
