@@ -9,8 +9,7 @@ import { type BatchLookup, findDueMs, indexBatches, isWaiting } from './suspects
 export type SetStatus =
   /** `failure` belongs to an earlier candidate. */
   | { readonly kind: 'in-progress'; readonly failure: Failure | undefined }
-  /** `isSoleSuspect` means that the failed reload had no other change than the set's first candidate. */
-  | { readonly kind: 'rolling-back'; readonly failure: Failure; readonly isSoleSuspect: boolean }
+  | { readonly kind: 'rolling-back'; readonly failure: Failure }
   /** The set has failed together with others, and is about to be tried apart from them. */
   | { readonly kind: 'bisecting'; readonly failure: Failure; readonly retryMs: number }
   | {
@@ -20,8 +19,6 @@ export type SetStatus =
       readonly failure: Failure;
       /** What became of the files. */
       readonly outcome: string;
-      /** Whether the files failed on their own, and the service then loaded the previous ones. */
-      readonly isRolledBack?: boolean;
       readonly retryMs: number;
       readonly isRetrying: boolean;
     };
@@ -39,10 +36,7 @@ function findStatus(
   findBatch: BatchLookup,
   policy: Policy,
 ): SetStatus {
-  if (step?.rollback?.restored.has(set)) {
-    const { failure, tried } = step.rollback;
-    return { kind: 'rolling-back', failure, isSoleSuspect: step.sets.size === 1 && tried[0]?.id === candidates[0]?.id };
-  }
+  if (step?.rollback?.restored.has(set)) return { kind: 'rolling-back', failure: step.rollback.failure };
   const isRetrying = staged !== undefined || step?.sets.has(set) === true;
   const isUsable = (each: Candidate): boolean =>
     findFailedCheck(failedChecks, each) === undefined && findBatch(each)?.isNew !== false;
@@ -59,11 +53,10 @@ function findStatus(
   if (batch !== undefined && (!batch.isNew || batch.candidates.length > 1)) {
     const [{ failure }, retryMs] = [batch, Math.max(findDueMs(batch, policy), pauseEndMs)];
     if (!isWaiting(batch)) return { kind: 'bisecting', failure, retryMs };
-    const isRolledBack = batch.kind === 'rejected';
-    const suspicion = isRolledBack ? '' : ' (other changes shared this reload)';
+    const suspicion = batch.kind === 'rejected' ? '' : ' (other changes shared this reload)';
     const restored = isFallback ? '' : '; rolled back to the previous files';
     const death = failure.hasDied ? '; the service went down, so this content is not retried' : '';
-    return { kind, failure, outcome: suspicion + death + restored, isRolledBack, retryMs, isRetrying };
+    return { kind, failure, outcome: suspicion + death + restored, retryMs, isRetrying };
   }
   const hasFailed = usable === undefined ? disk !== 'loaded' : hasTried(outage, [usable]);
   if (outage === undefined || !hasFailed) return { kind: 'in-progress', failure: supersededFailure };

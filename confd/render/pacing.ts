@@ -51,6 +51,8 @@ export interface PacingHost {
   onTarget(): void;
   /** Whether a reload or rollback of the service has been in progress since this time. */
   hasReloadedSince(sinceMs: number): boolean;
+  /** Whether another rollout is changing the service's files. */
+  isOtherInstalling(pacing: Pacing): boolean;
   /** False until the renderer has started the service. */
   isServiceStarted(): boolean;
 }
@@ -155,11 +157,20 @@ export class Pacing {
     return this.#isStarted && this.#rollout.state.startedMs === undefined && !this.#isWaitingToStart;
   }
 
+  /** Whether the turn waits for another rollout of the service. In a shared reload, either could be blamed for the other. */
+  get isQueued(): boolean {
+    return this.isVerifying && this.#admittedMs === undefined && this.#rollout.state.trial?.wasHealthy === true;
+  }
+
+  get isInstalling(): boolean {
+    return this.isTargetDue && !this.isQueued;
+  }
+
   /** Whether the rollout has yet to decide if a failure calls for other files, or they have yet to be written. */
   get isSwitching(): boolean {
     const isOutdated = ({ writtenVersion }: RenderUnit, index: number): boolean =>
       writtenVersion !== this.#rollout.target.files[index]?.version;
-    return this.#unjudgedFailures > 0 || (this.isTargetDue && this.#units.some(isOutdated));
+    return this.#unjudgedFailures > 0 || (this.isInstalling && this.#units.some(isOutdated));
   }
 
   /** Whether the service is still being verified against the files on disk. */
@@ -233,6 +244,7 @@ export class Pacing {
   /** Returns the files that may be written now, if any. */
   admit(): Files | undefined {
     if (!this.#isStarted || this.#isWaitingToStart) return undefined;
+    if (this.isQueued && this.#host.isOtherInstalling(this)) return undefined;
     const { target, trial } = this.#rollout.state;
     if (this.isTargetDue && this.#admittedMs === undefined) {
       this.#admittedMs = performance.now();

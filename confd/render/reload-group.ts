@@ -137,6 +137,7 @@ export class ReloadGroup {
     return {
       onTarget: () => this.#offer(listPaced()),
       hasReloadedSince: (sinceMs) => this.#driver.hasReloadedSince(sinceMs),
+      isOtherInstalling: (own) => [...this.#members].some(({ pacing }) => pacing !== own && pacing?.isInstalling),
       isServiceStarted: () => this.#service?.isStarted ?? true,
     };
   }
@@ -256,6 +257,9 @@ export class ReloadGroup {
     const members = [...this.#members];
     if (!this.#closed.signal.aborted && !this.#settings.isOneTime) {
       this.#scheduleRetry(members);
+      const queued = members.find(({ pacing, sharedPacing, failed }) => pacing?.isQueued && !sharedPacing && !failed);
+      if (queued !== undefined && !members.some(({ pacing }) => pacing?.isInstalling))
+        queueMicrotask(() => this.#offer([queued]));
       const isReady = this.#service?.isStarted === false && members.length > 0 && this.#running === undefined;
       if (isReady && members.every(({ hasFiles }) => hasFiles)) this.#driver.startChild();
     }

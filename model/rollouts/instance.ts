@@ -38,7 +38,7 @@ export interface Outlook<V> extends RolloutRecord {
 type Phase =
   /** The first values have yet to be chosen. */
   | { readonly kind: 'stopped' | 'running' }
-  /** Only an instance that is not healthy can try a version without holding a turn, and only a proven one. */
+  /** Without a turn, only an instance that is not healthy tries a version, and only one that another has passed with. */
   | { readonly kind: 'trying' | 'returning'; readonly hasTurn: boolean };
 
 export interface Trial<V> {

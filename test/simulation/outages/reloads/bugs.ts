@@ -31,7 +31,6 @@ const ROWS: readonly Row[] = [
   ['no-check-retry', 'progress', 'goodKeys,failingCommands', MACHINE, '|| findCheckRetryMs(check, policy) <= nowMs', ''],
   ['no-outage-retry', 'progress', 'goodKeys,failingCommands', MACHINE, 'retryMs: nowMs +', 'retryMs: Infinity +'],
   ['child-needs-valid-files', 'status', 'goodKeys,badKeys,kill,shared,exec_cmd', 'confd/render/resource-set', '&& this.isSettled &&', '&& this.isSettled && !this.failed &&'],
-  ['neighbor-halts-rollout', 'progress', 'goodKeys,badKeys,shared,max_parallel', 'confd/render/pacing', '&& status.isSoleSuspect', ''],
   ['keeps-abandoned-turn', 'abandoned', 'badKeys,kill,killDuringChange,max_parallel', FILE_SET, "(takesTurns && this.disk === 'pending')", 'false'],
   ['constant-backoff', 'retries', 'badKeys', 'confd/reload/backoff', 'minMs * 2 ** doublings', 'minMs'],
   ['no-outage-backoff', 'retries', 'badKeys', MACHINE, '&& nowMs < outage.retryMs', '&& false'],
