@@ -398,7 +398,7 @@ export class Pacing {
       this.#isProbePassing = ok;
       this.#isHealthInDoubt = !ok;
       // Another resource's reload can explain the failure.
-      if (!ok && this.#host.hasReloadedSince(probedMs)) continue;
+      if (!ok && (this.#host.hasReloadedSince(probedMs) || this.#host.isOtherInstalling(this))) continue;
       failures = ok ? 0 : failures + 1;
       if (!ok && failures < PROBE_FAILURE_THRESHOLD) continue;
       if (!ok && !this.isDeferring) this.#failureCause = { stage: 'reload', message };
