@@ -1,6 +1,7 @@
 /** Records an application's crashes in the store, because its service manager may restart this process after each one. */
 import { randomUUID } from 'node:crypto';
 import { isSameChange } from '../../model/rollouts/change.ts';
+import { STARTUP_MS } from '../../model/rollouts/policy.ts';
 import { type Crash, parseCrash } from '../../model/rollouts/records.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { decodeText } from '../kv/key.ts';
@@ -24,7 +25,7 @@ export async function recordCrash(
   const [stored] = (await client.range(toSingleKeyRange(key), options)).kvs;
   const last = stored && parseCrash(decodeText(stored.value));
   const [isSame, atMs] = [isSameChange(last?.change, crash.change), Date.now()];
-  const isRepeat = isSame || last?.isRepeat === true;
+  const isRepeat = isSame || (last?.isRepeat === true && ranMs < STARTUP_MS);
   if (isSame && last?.isRepeat && Math.abs(atMs - last.atMs) < REFRESH_MS) return;
   const ttlSeconds = Math.ceil(Math.min(RETENTION_MIN_MS + 2 * ranMs, RETENTION_MAX_MS) / 1_000);
   const lease = await client.keepLease(ttlSeconds, options);

@@ -19,8 +19,10 @@ export function logTransition(log: Logger, name: GroupName, before: State, after
   if (phase === before.phase || after.startedMs !== undefined || outlook === undefined) return;
   const cause = halt === undefined ? 'no instance has passed with the newest ones yet' : 'the rollout is halted';
   if (before.phase.kind !== 'stopped') {
-    if (halt !== undefined && failure === before.failure)
-      log.warn(name, `returning to the group's previous values, because ${cause}`);
+    if (halt === undefined || (failure !== undefined && failure !== before.failure)) return;
+    if (target.id === wanted.id)
+      log.warn(name, "trying the halted values again, because the group's previous ones have failed too");
+    else log.warn(name, `returning to the group's previous values, because ${cause}`);
   } else if (target.id !== wanted.id) log.warn(name, `starting with the group's previous values, because ${cause}`);
   else if (outlook.stable && outlook.candidate && !outlook.stableValues && !outlook.isProven)
     log.warn(name, "starting with the newest values, because the group's previous values cannot be read");

@@ -2,7 +2,12 @@
 import { groupBy } from '../../model/grouping.ts';
 import { type Cause, listCauses } from '../../model/rollout-status/causes.ts';
 import type { Pause } from '../../model/rollouts/controls.ts';
-import { findBlockedMember, type GroupProgress, type ReportedHalt } from '../../model/rollouts/progress.ts';
+import {
+  findBlockedMember,
+  type GroupProgress,
+  hasRecovered,
+  type ReportedHalt,
+} from '../../model/rollouts/progress.ts';
 import type { Crash, Shortage } from '../../model/rollouts/records.ts';
 import { escapeInvisible } from '../store/bytes.ts';
 import { formatList, pluralize, t } from '../text/text.ts';
@@ -34,12 +39,15 @@ export const describePause = ({ prefix, by }: Pause): string =>
 function explainHalt(group: GroupProgress, halt: ReportedHalt): Stop {
   const { pause, record } = halt;
   const causes = record === undefined ? [] : listCauses(record);
+  const advice = hasRecovered(group, halt)
+    ? [t('It has since failed with its previous values too, and is healthy with the new ones.')]
+    : suggestUndo(causes);
   const headline =
     pause === undefined ? t('*The rollout of {name} is halted*') : t('*The rollout of {name} is paused*');
   return {
     kind: pause === undefined ? 'halted' : 'paused',
     headline: buildPhrase(headline, { name: escapeInvisible(group.group) }),
-    details: [...(pause === undefined ? describeFailure(halt) : [describePause(pause)]), ...suggestUndo(causes)],
+    details: [...(pause === undefined ? describeFailure(halt) : [describePause(pause)]), ...advice],
     causes,
     owner: pause?.prefix ?? group.prefix,
   };

@@ -77,6 +77,8 @@ export function decideMove(state: State, group: Group, nowMs: number): MoveDecis
   if (isHalted) return decideDuringHalt(state, nowMs);
   if (!isBehind(state) || wanted.id !== outlook.newestId || health.kind === 'unchecked') return STAY;
   if (wanted.id === state.withheldId && wanted.id !== state.target.id) return STAY;
+  // Otherwise, steady bad changes could outrun every verdict, and the application would never get `stable` again.
+  if (state.startedMs === undefined) return STAY;
   if (nowMs < state.admittedMs) return { kind: 'stay', untilMs: state.admittedMs };
   if (hasTurn(state)) {
     if (trial?.version?.id === findNewest(outlook)?.id) return STAY;

@@ -8,6 +8,7 @@ import {
   type Crash,
   formatGroupPrefix,
   type GroupName,
+  type Halt,
   type HaltSummary,
   parseCrash,
   parseHalt,
@@ -23,7 +24,7 @@ import {
 
 export interface ReportedHalt extends HaltSummary {
   /** Undefined if the group belongs to another prefix, whose publishers can resume it. */
-  readonly record: Turn | undefined;
+  readonly record: (Turn & Pick<Halt, 'wasProven'>) | undefined;
 }
 
 export interface MemberRecord extends RolloutMember {
@@ -197,6 +198,10 @@ export const findBlockedMember = ({
   members,
 }: GroupProgress): (RolloutMember & { readonly shortage: Shortage }) | undefined =>
   members.find((member): member is MemberRecord & { shortage: Shortage } => member.shortage !== undefined);
+
+/** Whether the instance that caused the halt is healthy with the halted values again, because `stable` has failed too. */
+export const hasRecovered = ({ members }: GroupProgress, { instance, record }: ReportedHalt): boolean =>
+  record?.wasProven === true && members.some((each) => each.instance === instance && each.state === 'current');
 
 /** The versions that are held back for want of serving instances, or of a proof that instances which are down cannot give. */
 export function listForcible({ blocked, unproven, members }: GroupProgress): RolloutVersion[] {

@@ -107,7 +107,7 @@ export interface StoredHalt extends Halt {
 
 export interface Crash extends Pick<Halt, 'id' | 'instance' | 'reason' | 'log'> {
   readonly change: RolloutChange;
-  /** Whether the instance had already crashed with this change, or kept crashing before it. */
+  /** Whether the instance had already crashed with this change, or kept crashing before it and has failed to start. */
   readonly isRepeat: boolean;
   /** Unix time, by the instance's clock. */
   readonly atMs: number;

@@ -17,6 +17,8 @@ export const fleet: Readonly<Record<string, string>> = {
   'To undo the change, restore the previous values of {prefix}.': '如需撤销变更，请恢复 {prefix} 之前的值。',
   'To undo the change, restore the previous program or its files.': '如需撤销变更，请恢复之前的程序或其文件。',
   'To undo the change, restore the previous templates.': '如需撤销变更，请恢复之前的模板。',
+  'It has since failed with its previous values too, and is healthy with the new ones.':
+    '此后它使用之前的值同样失败，现在使用新值且运行正常。',
   'To undo the change, roll it back.': '如需撤销变更，请回滚。',
   '{name} cannot restart, because too few other instances are serving (it needs {required} and has {serving}).':
     '{name} 无法重启，因为正在提供服务的其他实例太少：需要 {required} 个，现有 {serving} 个。',

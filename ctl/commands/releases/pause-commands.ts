@@ -156,7 +156,7 @@ async function restart(context: Context, args: readonly string[], flags: WaitFla
   const names = `  ${formatNames(skipped)}`;
   if (skipped.length > 0 && flags.wait) {
     const failure = new CommandError(`${NO_RESTART}:\n${names}`);
-    failure.hint = 'to restart the others, omit --wait';
+    failure.hint = 'nothing was restarted; to restart the others, omit --wait';
     throw failure;
   }
   const restarting = (await restartGroups(store, prefix)).map(({ group }) => group);

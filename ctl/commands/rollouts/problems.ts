@@ -2,7 +2,12 @@
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import { listCauses } from '../../../model/rollout-status/causes.ts';
 import type { Pause } from '../../../model/rollouts/controls.ts';
-import { findBlockedMember, type GroupProgress, type ReportedHalt } from '../../../model/rollouts/progress.ts';
+import {
+  findBlockedMember,
+  type GroupProgress,
+  hasRecovered,
+  type ReportedHalt,
+} from '../../../model/rollouts/progress.ts';
 import type { Crash, RolloutMember } from '../../../model/rollouts/records.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
@@ -17,6 +22,7 @@ export interface Explanation {
 }
 
 const LABEL_WIDTH = 14;
+const RECOVERY_NOTE = ['it has failed with its previous values too, and is healthy', 'with the new ones'];
 const ACCEPTANCE_NOTE = '(failing requests then no longer halt this change)';
 
 /** Only the first value gets the label. */
@@ -39,15 +45,17 @@ export function explainHalt(group: GroupProgress, halt: ReportedHalt, state?: Re
   const causes = record === undefined ? [] : listCauses(record);
   // A group of another prefix does not report what else has changed.
   const isForeign = record === undefined && halt.hasOtherCause;
+  const isRecovered = hasRecovered(group, halt);
   return {
     instance,
     summary: pause === undefined ? sanitizeForTerminal(`${instance} ${reason}`) : describePause(pause),
     details: [
       ...formatDetail('Change', causes.map(describeCause)),
       ...formatLog(log),
+      ...(isRecovered ? formatDetail('Since then', RECOVERY_NOTE) : []),
       ...(isForeign
         ? formatDetail('For details', [formatConfigCommand('status', group.prefix)])
-        : formatDetail('To undo', suggestUndo(state, causes))),
+        : formatDetail('To undo', isRecovered ? [] : suggestUndo(state, causes))),
       ...formatDetail('To continue', [suggestResume(group, halt), ...(halt.isFinding ? [ACCEPTANCE_NOTE] : [])]),
     ],
   };

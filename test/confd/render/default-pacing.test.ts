@@ -133,12 +133,15 @@ describe('a program that the renderer restarts', () => {
     await poll(host.listStates).toEqual(['no turns, in sync']);
   });
 
-  it('applies an edit of exec_cmd', async () => {
+  it('keeps its program running after an edit of exec_cmd, which would reach all hosts at once', async () => {
     await publish(10);
     const host = await startHost('a', ['x']);
     await poll(host.listStates).toEqual(['current']);
     await host.define('x', { seconds: 601 });
-    await poll(listStarts).toEqual(['a 10', 'a 10']);
-    expect(host.renderer.definitionErrors).toEqual([]);
+    await poll(() => host.renderer.definitionErrors.map(({ message }) => message)).toEqual([
+      expect.stringContaining('cannot wait for its turn'),
+    ]);
+    await publish(20);
+    await poll(listStarts).toEqual(['a 10', 'a 20']);
   });
 });

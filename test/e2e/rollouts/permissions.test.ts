@@ -127,6 +127,7 @@ describe('with authentication', CONCURRENT_TEST_OPTIONS, () => {
       expect(actor.stderr.match(/restarting without coordination/g)).toHaveLength(1);
     fleet.setFault('50', 'crashing');
     await fleet.publishOk('50');
-    for (const { process: actor } of fleet.instances.slice(0, 2)) expect(await actor.exited).toBe(3);
+    await waitUntil(() => expect(new Set(fleet.listInstancesByEvent('50')).size).toBe(3));
+    await fleet.waitUntilServing('40');
   });
 });
