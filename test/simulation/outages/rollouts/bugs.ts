@@ -15,9 +15,8 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     patches: [
       {
         file: RECORD,
-        find: 'wanted.id !== outlook.newestId ||',
-        replace:
-          'wanted.id !== outlook.newestId || (halt && !matchesStamps(halt.change.stamps, wanted.change?.stamps ?? {})) ||',
+        find: 'const isDue = ',
+        replace: 'const isDue = (halt && !matchesStamps(halt.change.stamps, wanted.change?.stamps ?? {})) || ',
       },
     ],
     faults: ['put', 'rewrite'],
@@ -46,7 +45,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'no-first-instance',
     patches: [{ file: ADMISSION, find: 'const allowed = isTested ?', replace: 'const allowed = true ?' }],
     faults: ['publish'],
-    checker: 'one-instance',
+    checker: 'first',
   },
   {
     name: 'exceeds-max-parallel',
@@ -84,11 +83,11 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'skips-min-healthy',
     patches: [{ file: INSTANCE, find: 'health.sinceMs + healthyMs', replace: 'health.sinceMs + 6_000' }],
     faults: ['publish'],
-    checker: 'stable',
+    checker: 'parallelism',
   },
   {
     name: 'drained-proves-change',
-    patches: [{ file: RECORD, find: ' || state.isDrained', replace: '' }],
+    patches: [{ file: RECORD, find: '!isDrained &&', replace: '' }],
     faults: ['publish', 'drain'],
     checker: 'first',
   },
@@ -96,7 +95,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'full-store-restarts-all',
     patches: [{ file: 'client/rollout/rollout', find: 'if (isDenied)\n', replace: 'if (!isTransient(error))\n' }],
     faults: ['fillStore'],
-    checker: 'parallelism',
+    checker: 'first',
   },
   {
     name: 'ignores-min-available',
@@ -185,12 +184,12 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
       },
     ],
     faults: ['put'],
-    checker: 'containment',
+    checker: 'first',
   },
   {
     name: 'halt-strands-unhealthy',
     patches: [{ file: ADMISSION, find: "if (health.kind === 'unhealthy')\n", replace: 'if (false)\n' }],
-    faults: ['publish', 'flap'],
+    faults: ['publish', 'outage', 'rewrite', 'inspect', 'breakHost'],
     checker: 'stranded',
   },
   {
@@ -223,7 +222,7 @@ const BUGS: readonly Omit<Bug, 'scenario'>[] = [
     name: 'never-promotes',
     patches: [{ file: RECORD, find: 'if (!isProven || !runsCandidate(state, record) ||', replace: 'if (true ||' }],
     faults: ['publish'],
-    checker: 'promotion',
+    checker: 'convergence',
   },
   {
     name: 'promotes-unproven',
