@@ -54,6 +54,19 @@ describe('rosterctl', CONCURRENT_TEST_OPTIONS, () => {
     expect(outcomes).toEqual([undefined, 'failed', 'failed', undefined, 'incomplete', undefined]);
   });
 
+  it('restarts nothing during a pause, or with --wait if an instance takes no turns', async (context) => {
+    const fleet = await startPair(context);
+    const restart = `config restart ${PREFIX} --wait`;
+    await fleet.ctlOk(`config pause ${PREFIX}`);
+    expect(await fleet.ctl(restart)).toMatchObject({ code: 1, stderr: expect.stringContaining('config resume') });
+    await fleet.ctlOk(`config resume ${PREFIX}`);
+    await fleet.add('roster exec', 1, { flags: ['--max-parallel', '100%'] });
+    await fleet.waitForStatus('running on 3 of 3');
+    const { code, stderr } = await fleet.ctl(restart);
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/take no turns.*\n {2}web-3\n.*nothing was restarted/)]);
+    expect(await fleet.ctlOk('get --prefix /_roster/releases/')).not.toContain('restart');
+  });
+
   it('reports a blocked rollout everywhere, and overrides it for one change', async (context) => {
     const fleet = await startPair(context, { flags: ['--min-available', '2'] });
     for (const pool of ['20', '30']) {

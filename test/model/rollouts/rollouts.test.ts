@@ -4,7 +4,7 @@ import { encodeUtf8 } from '../../../model/byte-text.ts';
 import { parseReport } from '../../../model/releases/subscribers.ts';
 import { matchesStamps, type Stamps } from '../../../model/rollouts/change.ts';
 import { countAllowedTurns, parseParallelism } from '../../../model/rollouts/policy.ts';
-import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
+import { hasRecovered, summarizeRollouts } from '../../../model/rollouts/progress.ts';
 import {
   formatGroupPrefix,
   formatRecord,
@@ -121,4 +121,21 @@ it.each([
 
 it.each(['0', '0%', '101%', '-1', '1.5', '', 'all'])('--max-parallel rejects "%s"', (text) => {
   expect(parseParallelism(text)).toBeUndefined();
+});
+
+it.each([
+  [true, 'current', true],
+  [true, 'halted', false],
+  [false, 'current', false],
+] as const)('a halt with wasProven %s whose instance is %s counts as recovered: %s', (wasProven, state, expected) => {
+  const name = { prefix: '/config/web/', group: 'web' };
+  const change = { id: 'v', track: 't', revision: 1, stamps: {}, releases: {} };
+  const records = {
+    [`${SECTIONS.members}a`]: formatRecord({ ...name, instance: 'a', state, availability: 'serving', stamps: {} }),
+    [`${SECTIONS.halts}t`]: formatRecord({ id: 'h', instance: 'a', change, reason: 'exited', wasProven }),
+  };
+  const [group] = summarizeRollouts(
+    Object.entries(records).map(([key, value]) => ({ key: formatGroupPrefix(name) + key, value, modRevision: 1 })),
+  );
+  expect(hasRecovered(group!, group!.halts[0]!)).toBe(expected);
 });
