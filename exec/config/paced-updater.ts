@@ -68,12 +68,14 @@ export class PacedUpdater extends Updater {
 
   override async start(onChange: () => void): Promise<void> {
     const { config } = this;
+    // If there is no snapshot yet, the first read saves the newest values.
+    const snapshot = await config.readSnapshot();
     await this.load();
     config.onEvaluation = () => {
       if (config.evaluation?.isCurrent) this.#rollout.offer(this.#buildLatestOffer());
       this.report();
     };
-    const substitute = await this.#interpret(await config.readSnapshot());
+    const substitute = await this.#interpret(snapshot);
     const kept = substitute ?? (await this.#loadRelease());
     const interpret = (stored: VersionValues) => this.#interpret(this.#toSnapshot(stored), stored.change.releases);
     await this.#rollout.start(this.#buildLatestOffer(), { kept, substitute, interpret });

@@ -159,7 +159,7 @@ it('reverts the command and its snapshot to the release if drifted keys prevent 
   const snapshot = join(await createTempDir(), 'snapshot');
   const wrapper = new Wrapper(['exec', '--snapshot', snapshot], ['sh', '-c', SHELL_SCRIPT]);
   await wrapper.expectOutput('50', '10');
-  expect(await readFile(snapshot, 'utf8')).toMatch(/"pool": ?"10"/);
+  await poll(() => readFile(snapshot, 'utf8')).toMatch(/"pool": ?"10"/);
   await poll(async () => (await ctl('config', 'status', PREFIX)).stdout).toContain('exited with status 3');
   await ctl('put', `${PREFIX}pool`, '20');
   await wrapper.expectOutput('50', '10', '20');

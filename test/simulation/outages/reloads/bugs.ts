@@ -20,7 +20,7 @@ const ROWS: readonly Row[] = [
   ['outdated-fallback', 'progress', 'twoTemplateEdits', DRIVER, 'owner.withdrawOutdated()', '[]'],
   ['outage-skips-fallback', 'progress', 'editDuringOutage', MACHINE, 'due.find((each) => !hasTried(outage, [each])) ??', ''],
   ['keeps-stale-previous', 'progress', 'editDuringOutage,shared,no_rollback', TARGET_FILE, 'if (isStalePrevious)', 'if (false)'],
-  ['probes-during-reload', 'report', 'twoKeyChanges,shared,max_parallel,exec_cmd', 'confd/render/pacing', '!ok && this.#host.hasReloadedSince(probedMs)', 'false'],
+  ['probes-during-reload', 'report', 'twoKeyChanges,shared,max_parallel,exec_cmd', 'confd/render/pacing', '!ok && (this.#host.hasReloadedSince(probedMs) || this.#host.isOtherInstalling(this))', 'false'],
   ['no-rollback', 'progress', 'goodKeys,badKeys,shared', MACHINE, 'isRestored(each)', 'false'],
   ['no-bisection', 'progress', 'badKeys,shared', SUSPECTS, 'isSmall ? halve(batch) : [batch]', "[{ ...batch, kind: 'rejected' }]"],
   ['no-bisection-pause', 'pause', 'badKeys,shared', MACHINE, 'nowMs < state.pauseEndMs ?', 'false ?'],
