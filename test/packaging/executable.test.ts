@@ -156,6 +156,8 @@ reload_pid_file = "/run/nginx.pid"
     await expect.poll(() => ctl('get', '--prefix', '/services/web').output, POLL_OPTIONS).toContain(`:${one.port}`);
     const confd = root.start('roster', 'confd', '--watch', '--node', endpoint, '--confdir', '/etc/confd');
     const file = join(root.directory, 'run/nginx.conf');
+    // The renderer briefly removes the file, to see whether it is why the reload fails.
+    await expect.poll(() => confd.stderr, POLL_OPTIONS).toContain('reload failed');
     await expect.poll(() => root.listFiles(), { ...POLL_OPTIONS, message: confd.stderr }).toContain('run/nginx.conf');
 
     nginx = new TestProcess(binary, ['-p', root.directory, '-e', join(root.directory, 'run/error.log'), '-c', file]);

@@ -40,7 +40,7 @@ async function startGroup(client: Client, size: number, log = silentLogger): Pro
     reportHealthy(rollout);
     group.push(rollout);
   }
-  await expect.poll(() => group.every(({ state }) => state.outlook?.isProven)).toBe(true);
+  await expect.poll(() => group.every(({ state }) => state.outlook?.stable)).toBe(true);
   return group;
 }
 

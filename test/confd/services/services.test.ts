@@ -270,7 +270,7 @@ describe('published services', () => {
     await fixture.put({ '/services/web/a': '10.0.0.1:80' });
     expect(await verdict('web')).not.toBe('applied');
     await eventually(() => verdict('web')).toBe('failed');
-    expect(fixture.read('web')).toBe('a ');
+    await expectOutput('web', 'a ');
     await defineResource('web', IDS_TEMPLATE, 'reload_cmd = "true"');
     await eventually(() => verdict('web')).toBe('applied');
   });
