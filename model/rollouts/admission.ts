@@ -113,16 +113,15 @@ export function decideStart(state: State, isHalted: boolean, isTurnFree: boolean
 /** Rule 4. The instances of a canary that has ended also return to `stable`, in turn, unless that is what has failed. */
 function decideDuringHalt(state: State, nowMs: number): MoveDecision {
   const { phase, wanted, target, health, troubleMs = nowMs, failure, outlook } = state;
-  const { stableValues: stable, newestId, halt } = outlook ?? {};
+  const { stableValues: stable, newestId, halt, candidate } = outlook ?? {};
   if (phase.kind !== 'running' || stable === undefined) return STAY;
   const sustainedMs = troubleMs + SUSTAINED_MS;
   if (stable.id === target.id) {
     // A password in `stable` may have been revoked since the candidate was proven.
-    const isCure = health.kind === 'unhealthy' && halt?.wasProven && wanted.id === newestId && wanted.id !== stable.id;
+    const wasProven = halt?.wasProven && halt.change.id === candidate?.id && halt.change.local === wanted.change?.local;
+    const isCure = health.kind === 'unhealthy' && wasProven && wanted.id === newestId && wanted.id !== stable.id;
     const dueMs = Math.max(sustainedMs, failure?.halt === 'none' ? failure.retry.atMs : 0);
-    return isCure && halt.change.local === wanted.change?.local
-      ? admitAt(dueMs, nowMs, { kind: 'free', to: 'newest' })
-      : STAY;
+    return isCure ? admitAt(dueMs, nowMs, { kind: 'free', to: 'newest' }) : STAY;
   }
   if (health.kind === 'unhealthy') return admitAt(sustainedMs, nowMs, { kind: 'free', to: 'stable' });
   const hasFailed = stable.id === failure?.values.id || (stable.id === newestId && !halt?.pause);

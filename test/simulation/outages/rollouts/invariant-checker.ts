@@ -48,6 +48,7 @@ export class InvariantChecker {
   /** Counts the resumes and restores, by which an operator overrules the turns in progress. */
   #overrides = 0;
   #resumption: string | undefined;
+  readonly #revisions = new Map<string, number>();
   readonly #passedValues = new Set<string>();
   readonly #runs = new Map<Instance, { value: string; version: string; isExempt: boolean; servedMs?: number }>();
   /** The `stable` that could not be read when the instance started. */
@@ -158,12 +159,20 @@ export class InvariantChecker {
     if (get(OPERATOR_KEYS[0]!) !== this.#resumption) this.#overrides++;
     this.#resumption = get(OPERATOR_KEYS[0]!);
     for (const track of this.#tracks) {
-      const { stable, candidate } = parseVersions(get(track.versionsKey) ?? '');
+      const stored = parseVersions(get(track.versionsKey) ?? '');
+      const [stable, candidate] = [stored.stable, stored.candidate].map((version) => this.#date(version, revision));
       const isHalted = parseHalt(get(track.haltKey) ?? '') !== undefined;
       if (isChecked) this.#checkChange(track, stable, isHalted);
       const haltedRevision = isHalted ? ((candidate ?? stable)?.revision ?? 0) : undefined;
       Object.assign(track, { stable, candidate, haltedRevision });
     }
+  }
+
+  /** An instance that has read its keys before a restore can propose a revision that the store has not reached. */
+  #date(version: RolloutVersion | undefined, revision: number): RolloutVersion | undefined {
+    return (
+      version && { ...version, revision: this.#revisions.getOrInsert(version.id, Math.min(version.revision, revision)) }
+    );
   }
 
   #checkChange({ stable: before, haltedRevision }: Track, stable: RolloutVersion | undefined, isHalted: boolean): void {

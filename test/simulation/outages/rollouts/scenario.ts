@@ -122,6 +122,9 @@ async function checkFinalState(context: RolloutContext, minAvailable: number | u
   await operator.resume();
   checker.noteChange();
   await sleep(2 * DEADLINE_MS + QUIET_MS);
+  // A host that breaks in its turn halts the rollout.
+  const turns = formatGroupPrefix({ prefix: PREFIX, group: GROUP }) + SECTIONS.turns;
+  for (const endMs = nowMs() + SETTLE_MS; store.count(turns) > 0 && nowMs() < endMs;) await sleep(QUIET_MS);
   const faulty = listEnabled()[0]!;
   const previous = faulty.value ?? '';
   if (fault === 'broken') faulty.setBroken(true);
