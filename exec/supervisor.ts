@@ -18,11 +18,14 @@ import { StopSequence } from './stop.ts';
 
 /** As in env(1) and timeout(1): the wrapper failed, and the command never ran. */
 const EXIT_WRAPPER_FAILED = 125;
+export const EXIT_NOT_FOUND = 127;
 
 /** The command's service registration. */
 export interface CommandRegistration {
   /** Marks the service as draining, and then waits for its clients to leave, until `skip` aborts at the latest. */
   drain(skip: AbortSignal): Promise<void>;
+  /** Called before `close` if the command has exited although nobody asked it to stop, and is not started again. */
+  onExit(status: number): void;
   close(): Promise<unknown>;
 }
 
@@ -79,10 +82,12 @@ export class Supervisor {
       for (let isFirst = true; ; isFirst = false) {
         const { status, isRestart } = await this.#runOnce();
         await relay.settled;
-        if (updater === undefined || this.#stopSignal !== undefined) return status;
-        if (this.#interruptedAtMs !== undefined && !isRestart) return status;
-        const drained = registration?.drain(AbortSignal.abort());
-        if (!isRestart && !(await updater.recover(status, isFirst))) return status;
+        if (this.#stopSignal !== undefined || (this.#interruptedAtMs !== undefined && !isRestart)) return status;
+        const drained = updater && registration?.drain(AbortSignal.abort());
+        if (updater === undefined || (!isRestart && !(await updater.recover(status, isFirst)))) {
+          registration?.onExit(status);
+          return status;
+        }
         await Promise.all([drained, this.#program?.allExited]);
         await relay.settled;
         if (this.#stopSignal !== undefined) return status;
@@ -145,7 +150,7 @@ export class Supervisor {
     if (exit.kind !== 'not started') return exit.kind === 'exited' ? exit.status : signalToExitCode(exit.signal);
     const { command, log } = this.#options;
     log.error({ command: command[0], reason: exit.error.message }, 'cannot start the command');
-    return exit.error.code === 'ENOENT' ? 127 : 126;
+    return exit.error.code === 'ENOENT' ? EXIT_NOT_FOUND : 126;
   }
 
   async #watchHealth(signal: AbortSignal, env: Environment): Promise<void> {

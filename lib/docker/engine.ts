@@ -78,6 +78,7 @@ export interface ContainerInspect {
     ExitCode?: number;
     Pid?: number;
     StartedAt?: string;
+    FinishedAt?: string;
     /** `Log` holds the most recent HEALTHCHECK results, newest last. */
     Health?: { Status?: string; Log?: { End?: string; Output?: string }[] | null } | null;
   };
@@ -88,7 +89,7 @@ export interface ContainerInspect {
     ExposedPorts?: Record<string, unknown> | null;
     StopSignal?: string;
   };
-  HostConfig?: { NetworkMode?: string } | null;
+  HostConfig?: { NetworkMode?: string; AutoRemove?: boolean } | null;
   NetworkSettings?: {
     IPAddress?: string;
     GlobalIPv6Address?: string;

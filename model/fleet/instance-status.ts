@@ -76,6 +76,8 @@ export interface InstanceStatus extends InstanceName {
   /** The names under which its node is drained. Undefined if there are none. */
   readonly drainedNodes?: readonly string[] | undefined;
   readonly checks: readonly FailedCheck[];
+  /** Set if only the record of its crash is left. */
+  readonly hasCrashed?: true | undefined;
   /** The nodes whose readers hold the instance. */
   readonly heldBy: readonly string[];
   /** Invalid records, which agents and readers ignore. */
@@ -121,6 +123,7 @@ export function buildInstanceStatus(
     override,
     isOverridePending: isInUse && override.state !== undefined,
     checks: failure?.checks ?? [],
+    hasCrashed: failure?.exited,
     heldBy: state === 'held' ? [...new Set(holds.map(({ node }) => node))] : [],
     errors,
     keys: storedParts.map(({ key }) => key),
@@ -167,6 +170,8 @@ function collectFacts(parts: readonly InstancePart[]): InstanceFacts {
     else if (kind === 'override') facts.override = record;
     else facts.failure = record;
   }
+  // An instance that is registered has started again.
+  if (facts.failure?.exited && facts.storedParts.length > 0) delete facts.failure;
   return facts;
 }
 

@@ -88,7 +88,8 @@ export function buildNodeStatus(
 }
 
 /** Whether a running owner maintains a key for the instance. */
-export const isRegistered = ({ keys, checks }: InstanceStatus): boolean => keys.length > 0 || checks.length > 0;
+export const isRegistered = ({ keys, checks, hasCrashed }: InstanceStatus): boolean =>
+  keys.length > 0 || (checks.length > 0 && !hasCrashed);
 
 /** If all of a vanished agent's instances are still registered, an agent that writes no record may have replaced it. */
 function markPossiblyReplaced(processes: ProcessStatus[], registered: readonly InstanceStatus[]): ProcessStatus[] {

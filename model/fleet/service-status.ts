@@ -71,7 +71,8 @@ export function hasOnlyZeroWeights(instances: readonly Pick<InstanceStatus, 'isI
   return inUse.length > 0 && inUse.every(({ weight }) => weight === 0);
 }
 
-const STATE_PHRASES: readonly (readonly [InstanceState, string])[] = [
+const STATE_PHRASES: readonly (readonly [InstanceState | 'crashed', string])[] = [
+  ['crashed', 'crashed'],
   ['failing', 'unhealthy'],
   ['held', 'held'],
   ['expired', 'expired'],
@@ -94,7 +95,9 @@ export function describeService(service: ServiceStatus): string {
 export function summarizeService({ instances: listed, total }: ServiceStatus): string {
   const instances = withoutFormerIds(listed);
   if (total === 0) return 'no instances';
-  const byState = groupBy(instances, ({ state }) => state);
+  const byState = groupBy(instances, ({ state, hasCrashed }) =>
+    state === 'failing' && hasCrashed ? 'crashed' : state,
+  );
   const phrases = STATE_PHRASES.flatMap(([state, phrase]) => {
     const lost = state === 'expired' ? total - instances.length : 0;
     const count = (byState.get(state)?.length ?? 0) + lost;

@@ -1,7 +1,7 @@
 /**
  * Failure records, which explain why instances are unhealthy. An instance's agent writes a record when its checks start
- * failing and deletes it when they pass, so these keys list every failing instance. The console imports this file, so
- * it must not depend on Node.js.
+ * failing and deletes it when they pass, so these keys list every failing instance. The record of a crash outlives the
+ * instance. The console imports this file, so it must not depend on Node.js.
  */
 import { isObject, parseObjectOrEmpty, stringifyScalar } from '../json.ts';
 
@@ -14,6 +14,9 @@ export const FAILURES_MAX = 1_000;
 export const FAILED_CHECKS_MAX = 5;
 /** Maximum length of each string in a record, in characters. Longer strings are truncated with `...`. */
 export const FAILURE_TEXT_MAX = 500;
+
+/** How long the record of a crash stays if no instance takes its place. It lasts through a weekend. */
+export const CRASH_TTL_SECONDS = 3 * 86_400;
 
 export interface FailedCheck {
   /** The check's type and target, such as `tcp 10.0.0.7:8080`. */
@@ -37,6 +40,8 @@ export interface FailureRecord {
   readonly zone?: string | undefined;
   /** Set if the instance stays registered because too many instances are failing at the same time. */
   readonly held?: true | undefined;
+  /** Set if the instance has crashed. Its only check then says how it exited. */
+  readonly exited?: true | undefined;
   readonly checks: readonly FailedCheck[];
 }
 
@@ -45,7 +50,7 @@ export interface FailureRecord {
  * shown.
  */
 export function parseFailureRecord(text: string): FailureRecord | undefined {
-  const { since, address, agent, host, zone, held, checks } = parseObjectOrEmpty(text);
+  const { since, address, agent, host, zone, held, exited, checks } = parseObjectOrEmpty(text);
   if (!Array.isArray(checks)) return undefined;
   return {
     since: stringifyScalar(since),
@@ -54,6 +59,7 @@ export function parseFailureRecord(text: string): FailureRecord | undefined {
     host: stringifyScalar(host),
     zone: stringifyScalar(zone) || undefined,
     held: held === true || undefined,
+    exited: exited === true || undefined,
     checks: checks.filter(isObject).map((check) => ({
       check: stringifyScalar(check.check),
       since: stringifyScalar(check.since),

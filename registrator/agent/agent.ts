@@ -15,6 +15,7 @@ import { createEncodeErrorLogger } from '../layouts/entries.ts';
 import { EntryIndex } from '../layouts/entry-index.ts';
 import { parseLayout } from '../layouts/layouts.ts';
 import type { AgentService, ServiceSet } from '../service/service.ts';
+import { type CrashClient, CrashWriter } from '../write/crash-writer.ts';
 import { Reconciler, type RemoteInput } from '../write/reconcile.ts';
 import { EtcdRegistry, type StoreClient } from '../write/registries/etcd-registry.ts';
 import type { Registry } from '../write/registries/registry.ts';
@@ -91,6 +92,8 @@ export type AgentStore =
 export interface AgentDeps {
   readonly log?: Logger;
   readonly reporter?: NodeReporter | undefined;
+  /** The store in which crashes are recorded. */
+  readonly crashes?: CrashClient | undefined;
   /** Called whenever the desired services change. */
   readonly onDesiredChange?: () => void;
   /**
@@ -131,7 +134,9 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   const isRegistered = retryLookup(createRegistrationLookup(registry, layouts), ({ message: reason }) =>
     log.warn({ reason }, 'cannot read the service names of Compose projects from the store; retrying'),
   );
-  const collector = gatherServices({ ...options, sources }, log, () => onChange(), findUsable, isRegistered);
+  const crashes = deps.crashes && new CrashWriter(deps.crashes, options.hostname, callTimeoutMs, log);
+  const note = crashes?.note.bind(crashes);
+  const collector = gatherServices({ ...options, sources }, log, () => onChange(), findUsable, isRegistered, note);
   const { state } = collector;
   const omitDenied = (services: ReadonlyMap<string, AgentService>): ReadonlyMap<string, AgentService> => {
     const { denials } = writer.status;
@@ -261,6 +266,7 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
       const [leases] = await Promise.all([
         writer.close(isKept ? 'keep' : 'release'),
         deps.reporter?.close(policy.kind === 'restart' || isAbandoning),
+        crashes?.close(),
       ]);
       await Promise.all([
         collector.close(),

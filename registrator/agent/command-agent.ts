@@ -14,18 +14,20 @@ import {
   PROBE_INTERVAL_MS,
   watchLocalHealth,
 } from '../../exec/health.ts';
-import { type CommandRegistration, Supervisor } from '../../exec/supervisor.ts';
+import { type CommandRegistration, EXIT_NOT_FOUND, Supervisor } from '../../exec/supervisor.ts';
 import { type CommandCheckDefinition, makeCommandChecks } from '../../health-checks/definition.ts';
 import type { CommandRun } from '../../health-checks/shell-probe.ts';
 import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
+import { describeCrash, isCrashStatus } from '../../model/services/exit-status.ts';
 import { formatDefaultId, parseWeightAttribute } from '../../model/services/instance.ts';
 import type { SourceContext } from '../definitions/source-context.ts';
 import type { AgentService, ServiceChange } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 import type { Source } from '../sources/source.ts';
+import type { CrashClient } from '../write/crash-writer.ts';
 import { type AgentStore, startAgent } from './agent.ts';
 import type { AgentOptions } from './agent-options.ts';
 import { findOwnAddress } from './agent-options.ts';
@@ -61,6 +63,8 @@ export type ExecDeps = AgentStore & {
   /** The store in which the load balancers confirm a drain. */
   balancers?: ReleaseDeps['store'];
   reporter?: NodeReporter | undefined;
+  /** The store in which crashes are recorded. */
+  crashes?: CrashClient | undefined;
   updater?: Updater | undefined;
   /** Source of signals, usually `process`. */
   signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
@@ -120,6 +124,11 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
       // An unregistered service has no clients to drain.
       if (source.drain()) await waitForRelease({ agent, store: deps.balancers, log }, options.drainMs ?? 0, skip);
     },
+    onExit(status) {
+      // A mistyped command must not leave a service behind that is named after the typo.
+      const isTypo = status === EXIT_NOT_FOUND && options.name === undefined;
+      if (isCrashStatus(status) && !isTypo) source.noteCrash(status);
+    },
     close: () => Promise.all([agent.close(), overrides?.close()]),
   };
   const env = { ...process.env, PORT: String(port) };
@@ -171,6 +180,8 @@ class CommandSource implements Source {
   /** The address that the checks probe, and the callback for their results. Undefined unless the service is up. */
   #checkTarget: { readonly ip: string; readonly run: CommandRun; report(isHealthy: boolean): void } | undefined;
   #sink: Sink | undefined;
+  /** Undefined once the start has been reported. */
+  #startedMs: number | undefined = Date.now();
   #context: SourceContext | undefined;
 
   constructor(
@@ -206,6 +217,20 @@ class CommandSource implements Source {
     this.#checkTarget = service && { ip, report, run };
     this.#set('up');
     this.#sink?.ready();
+    this.#noteStart();
+  }
+
+  /** A command that crashes before it listens also replaces its predecessor, so that records do not pile up. */
+  noteCrash(status: number): void {
+    this.#noteStart();
+    const event = { kind: 'crashed', atMs: Date.now(), subject: 'command', reason: describeCrash(status) } as const;
+    if (this.#service !== undefined) this.#sink?.note?.(this.#service, event);
+  }
+
+  #noteStart(): void {
+    const [service, atMs] = [this.#service, this.#startedMs];
+    this.#startedMs = undefined;
+    if (service !== undefined && atMs !== undefined) this.#sink?.note?.(service, { kind: 'started', atMs });
   }
 
   readdress(): void {

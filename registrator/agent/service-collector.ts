@@ -66,6 +66,7 @@ export function gatherServices(
   onChange: () => void,
   findUsable?: UsableInstanceFinder,
   isRegistered: RegistrationLookup = async () => false,
+  note?: Sink['note'],
 ): ServiceCollector {
   const projects = options.docker === undefined ? undefined : openProjects(options.stateDir, isRegistered, log);
   const { withdrawPercentMax: percent = 100, stateDir, ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
@@ -116,7 +117,10 @@ export function gatherServices(
           invalidRoutes.check(services);
           replacements.set(group, services.map(withNode), complete);
         };
-        source.start({ set, setHostChecks: (found) => state.setHostChecks(found), ready: () => resolve() }, context);
+        source.start(
+          { set, note, setHostChecks: (found) => state.setHostChecks(found), ready: () => resolve() },
+          context,
+        );
       }),
   );
   // Clear the definitions saved by a previous process that had a definitions directory.

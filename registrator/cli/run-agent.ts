@@ -338,6 +338,7 @@ async function runUntilStopped(
       registry,
       records,
       markers,
+      crashes: store.client,
       reporter,
       log,
       onDesiredChange: () => drains?.trigger(),

@@ -124,6 +124,7 @@ export async function runWrappedCommand(
       registry: store.registry,
       records: client !== undefined,
       markers: client,
+      crashes: client,
       balancers: client,
       overrides: flags.overrides ? client : undefined,
       reporter: client && new NodeReporter(client, { node, role: 'agent', identity, reads, ttlSeconds, log }),

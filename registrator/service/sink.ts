@@ -1,6 +1,14 @@
 import type { HostCheck } from '../../model/services/instance.ts';
 import type { AgentService } from './service.ts';
 
+/** What a source that runs or watches processes knows about their starts and ends. Times are Unix milliseconds. */
+export type LifeEvent =
+  | { readonly kind: 'started'; readonly atMs: number }
+  /** `subject` names what has crashed, such as `container web-1`. */
+  | { readonly kind: 'crashed'; readonly atMs: number; readonly subject: string; readonly reason: string }
+  /** An operator has stopped or removed what had crashed. */
+  | { readonly kind: 'dismissed' };
+
 /** Receives the services that a source discovers. */
 export interface Sink {
   /**
@@ -10,6 +18,8 @@ export interface Sink {
   set(group: string, services: readonly AgentService[], complete?: boolean): void;
   /** Replaces the host-level checks, which apply to services from all sources. */
   setHostChecks(checks: readonly HostCheck[]): void;
+  /** Undefined if crashes are not recorded. */
+  readonly note?: ((service: AgentService, event: LifeEvent) => void) | undefined;
   /** Called once, after the source has reported everything that existed at startup. */
   ready(): void;
 }

@@ -88,10 +88,10 @@ export function addServiceCommand(program: Command, context: Context): void {
   ).action((name: string, id: string | undefined, flags: PrefixFlags) => explainService(context, name, id, flags));
   service
     .command('forget <name> [id]')
-    .description('Releases held instances in every reader')
+    .description('Releases held instances in every reader, and forgets crashes')
     .addHelpText(
       'after',
-      `\nAffects only instances that have already expired. Exits with code 1 if the given\nID is not one of them.${formatExample('forget web')}`,
+      `\nAffects only instances that have expired or crashed. Exits with code 1 if the\ngiven ID is not one of them.${formatExample('forget web')}`,
     )
     .action((name: string, id: string | undefined) => forgetService(context, name, id));
 }

@@ -8,7 +8,9 @@ import { type ContainerInspect, EngineError } from '../../../lib/docker/engine.t
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import type { AgentService } from '../../service/service.ts';
-import { findNetworkPeer } from './ports.ts';
+import type { LifeEvent } from '../../service/sink.ts';
+import { findNetworkPeer, isSwarmTask } from './ports.ts';
+import { RunHistory } from './run-history.ts';
 import { deriveContainerState, getContainerName } from './services.ts';
 
 /** How long a container that ignores its stop signal is considered draining. */
@@ -54,6 +56,7 @@ export interface ContainerDeps {
   /** Returns the services of a running container. */
   services: (container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined) => AgentService[];
   publish: (services: readonly AgentService[]) => void;
+  note: (service: AgentService, event: LifeEvent) => void;
   log: Logger;
   signal: AbortSignal;
   /** How long a crashed container's services stay registered. 0 removes them immediately. */
@@ -83,6 +86,8 @@ export function parseUnixNanos(time: string | undefined): bigint {
   return BigInt(seconds) * 1_000_000n + BigInt((match[2] ?? '').padEnd(9, '0'));
 }
 
+const toUnixMs = (time: string | undefined): number => Math.max(0, Number(parseUnixNanos(time) / 1_000_000n));
+
 /**
  * Returns whether the container exited on its own with an error. An exit code with the 128 bit set indicates a signal.
  */
@@ -94,6 +99,9 @@ function hasCrashed(container: ContainerInspect): boolean {
 export class TrackedContainer {
   readonly id: string;
   readonly #deps: ContainerDeps;
+  readonly #history: RunHistory;
+  /** From the last `die` event, because a container that is removed on exit can no longer be inspected. */
+  #exitCode: number | undefined;
   #pendingRefresh: Promise<void> | undefined;
   #dirty = false;
   #stop: { signal: number; atNano: bigint; untilMs: number } | undefined;
@@ -111,6 +119,7 @@ export class TrackedContainer {
   constructor(id: string, deps: ContainerDeps) {
     this.id = id;
     this.#deps = deps;
+    this.#history = new RunHistory(deps.note);
   }
 
   /** Cancels the next scheduled inspection. */
@@ -135,6 +144,16 @@ export class TrackedContainer {
     if (this.#stop === undefined || atNano >= this.#stop.atNano) {
       this.#stop = { signal, atNano, untilMs: Date.now() + this.#deps.stopDrainMs };
     }
+  }
+
+  recordExit(code: number | undefined): void {
+    this.#exitCode = code;
+  }
+
+  /** The event follows the exit. Podman sends no other sign that a quick exit was requested. */
+  recordStop(): void {
+    this.#history.onExit(undefined, Date.now());
+    this.#history.onDismissed('stop');
   }
 
   /**
@@ -185,13 +204,29 @@ export class TrackedContainer {
       const state = this.#isStopping(container) ? 'draining' : running;
       this.#logStateChange(getContainerName(container), state);
       this.#publish(this.#deps.services(container, state, peer));
-    } else if (container !== undefined && this.#holdCrashed(container)) {
+      this.#noteRun(container);
+      return;
+    }
+    const status = this.#stop === undefined ? (container?.State.ExitCode ?? this.#exitCode) : undefined;
+    this.#history.onExit(status, toUnixMs(container?.State.FinishedAt) || Date.now());
+    if (container === undefined) this.#history.onDismissed('remove');
+    if (container !== undefined && this.#holdCrashed(container)) {
       this.#scheduleRefresh(this.#heldUntilMs - Date.now());
     } else {
       this.#heldUntilMs = 0;
       this.#logStateChange(container === undefined ? this.id.slice(0, 12) : getContainerName(container), 'gone');
       this.#publish([]);
     }
+  }
+
+  /** Swarm replaces a task by itself, and usually on another node. */
+  #noteRun(container: ContainerInspect): void {
+    this.#history.onRunning({
+      name: getContainerName(container),
+      startedMs: toUnixMs(container.State.StartedAt),
+      isAutoRemoved: container.HostConfig?.AutoRemove === true,
+      services: isSwarmTask(container) ? [] : this.#publishedServices,
+    });
   }
 
   #logStateChange(name: string, state: ServiceState | 'gone'): void {

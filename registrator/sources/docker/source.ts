@@ -313,6 +313,9 @@ export class DockerSource implements Source {
       // Podman does not report the signal.
       const signal = action === 'kill' ? parseSignal(attributes.signal ?? '') : 0;
       if (signal !== 0) this.#track(id).recordSignal(signal, readEventTime(event));
+      const exitCode = attributes.exitCode ?? attributes.containerExitCode;
+      if (action === 'die') this.#containers.get(id)?.recordExit(exitCode === undefined ? exitCode : Number(exitCode));
+      if (action === 'stop') this.#containers.get(id)?.recordStop();
     } else if (type !== 'network') return;
     // Address selection depends on the first listing, which inspects every tracked container anyway.
     if (this.#hasListed) void this.#refreshContainer(id);
@@ -327,6 +330,7 @@ export class DockerSource implements Source {
         inspect: (which, signal) => this.#engine.inspect(which, signal),
         services: (found, state, peer) => this.#deriveServices(found, state, peer),
         publish: (services) => this.#sink?.set(`docker:${id}`, services),
+        note: (service, event) => this.#sink?.note?.(service, event),
         log: this.#log,
         signal: this.#stopController.signal,
         crashGraceMs: this.#options.crashGraceMs,
