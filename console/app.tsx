@@ -12,10 +12,10 @@ import { findScreen, SCREENS, type ScreenEntry } from './screens.ts';
 import { useScrollRestoration } from './scroll-restoration.ts';
 import { toDisplayText } from './store/bytes.ts';
 import { displayName } from './store/display-name.ts';
-import { startLive } from './store/live.ts';
+import { lastSyncedAt, startLive, state } from './store/live.ts';
 import { loadSession, mayChange, offline, session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';
-import { t } from './text/text.ts';
+import { formatTime, t } from './text/text.ts';
 
 const loadedScreens = signal<ReadonlyMap<string, ComponentType>>(new Map());
 
@@ -43,15 +43,16 @@ export function App(): JSX.Element {
   if (!hasAccess) return <Lazy load={async () => (await import('./login.tsx')).Login} />;
   const screen = findScreen(route.value.screen);
   const needsName = displayName.value === undefined && !value.auth && mayChange();
+  const isStale = state.value === 'reconnecting';
   return (
     <>
       <button type="button" class="btn skip" onClick={() => focusOn(document.getElementById('main'))}>
         {t('Skip to content')}
       </button>
       <TopBar screen={screen} />
-      <Notice />
-      {needsName ? <Lazy load={async () => (await import('./name-prompt.tsx')).NamePrompt} /> : null}
-      <div data-screen={screen.name} key={screen.name}>
+      {isStale ? <StaleNotice /> : <Notice />}
+      {needsName && !isStale ? <Lazy load={async () => (await import('./name-prompt.tsx')).NamePrompt} /> : null}
+      <div data-screen={screen.name} class={isStale ? 'stale' : undefined} key={screen.name}>
         <CurrentScreen screen={screen} />
       </div>
       {changeToUndo.value === undefined ? null : <LazyUndo change={changeToUndo.value} />}
@@ -69,6 +70,12 @@ function formatTabTitle(): string {
   const parts = name === 'overview' ? [problemTitle, t(title)] : [open === '' ? t(title) : open, problemTitle];
   return [...parts, getStoreName()].filter((part) => part !== '').join(' · ');
 }
+
+const StaleNotice = (): JSX.Element => (
+  <p class="notice">
+    {t('The server is unreachable. This page shows the state as of {time}.', { time: formatTime(lastSyncedAt.value) })}
+  </p>
+);
 
 function Notice(): JSX.Element | null {
   const reason = session.value?.readOnly;

@@ -1,7 +1,7 @@
 /** The screens, in navigation order. */
 import type { ComponentType } from 'preact';
 import { CONFIGURATIONS_PREFIX } from '../model/releases/prefixes.ts';
-import type { ProblemKind } from './fleet/problems.ts';
+import type { ProblemKind } from './fleet/problem-text.ts';
 import { isRoot, listReadablePrefixes, mayRead, readableRanges } from './store/permissions.ts';
 
 export interface ScreenEntry {

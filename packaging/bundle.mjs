@@ -49,13 +49,15 @@ const commonjs = await createBundle(toInputMap(LIBRARIES), EXTERNAL, [programs.p
 const names = { entryFileNames: '[name].cjs', chunkFileNames: 'chunks/[name].cjs' };
 output.push(...(await commonjs.generate({ format: 'cjs', dynamicImportInCjs: false, comments, ...names })).output);
 
-/** Worker threads receive their code as a string, so this bundle inlines its dependencies. */
-const thread = await createBundle(
-  { 'threads/schemas': join(root, 'server/api/schemas/thread.ts') },
-  [],
-  [createPlainRequirePlugin(), threads.plugin()],
-);
-output.push(...(await thread.generate({ format: 'cjs', entryFileNames: '[name].cjs', comments })).output);
+/** Worker threads receive their code as a string, so each of these bundles inlines its dependencies. */
+const THREADS = {
+  'threads/schemas': 'server/api/schemas/thread.ts',
+  'threads/problems': 'server/api/monitoring/problems-thread.ts',
+};
+for (const [name, path] of Object.entries(THREADS)) {
+  const thread = await createBundle({ [name]: join(root, path) }, [], [createPlainRequirePlugin(), threads.plugin()]);
+  output.push(...(await thread.generate({ format: 'cjs', entryFileNames: '[name].cjs', comments })).output);
+}
 
 programs.save('programs');
 threads.save('threads');

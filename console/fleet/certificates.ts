@@ -10,8 +10,8 @@ import { groupBy } from '../../model/grouping.ts';
 import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { formatList, pluralize, t } from '../text/text.ts';
 import { files, filesMirror, getFileName, type RenderedFile } from './files.ts';
-import { buildPhrase, toPlainText } from './phrase.ts';
-import { type FleetProblem, withPeriod } from './problems.ts';
+import { buildPhrase } from './phrase.ts';
+import { type FleetProblem, type Headline, type ProblemOf, standFor, toHeadline, toSentence } from './problem-text.ts';
 import { nodes } from './services.ts';
 import { traffic } from './traffic.ts';
 
@@ -30,75 +30,53 @@ export const listFileCertificates = (file: RenderedFile): CertificateStatus[] =>
 
 type Finding = CertificateDetail & Pick<CertificateStatus, 'group' | 'name'>;
 
-/** At most one for each file, because one cause often affects many hosts. */
-export const certificateProblems = computed((): FleetProblem[] => {
-  const findings = PROBLEM_STATES.flatMap((state) =>
-    certificates.value.flatMap(({ group, name, details }) =>
+/** Worst first. */
+const listFindings = (statuses: readonly CertificateStatus[]): Finding[] =>
+  PROBLEM_STATES.flatMap((state) =>
+    statuses.flatMap(({ group, name, details }) =>
       details.filter((detail) => detail.state === state).map((detail) => ({ ...detail, group, name })),
     ),
   );
-  const isLimited = filesMirror.state.value !== 'reading' && !areFilesComplete();
-  return [
-    ...files.value.flatMap((file) => findProblem(file, findings) ?? []),
-    ...(isLimited ? findServiceProblems(findings) : []),
-  ];
-});
 
-/** At most one for each service, for a user who may not read all files. */
-function findServiceProblems(findings: readonly Finding[]): FleetProblem[] {
-  return [...groupBy(traffic.value.verdicts, ({ service }) => service)].flatMap(([service, own]): FleetProblem | [] => {
-    const hosts = new Set(own.flatMap((each) => each.certificates?.entries.map(({ name }) => name) ?? []));
-    const worst = findings.find(({ name }) => hosts.has(name));
-    if (worst === undefined) return [];
-    const affected = worst.nodes.length > 0 ? worst.nodes : [...new Set(own.map(({ node }) => node))];
+/** One for each service. Only a user who may not read all files gets these. */
+export function describeCertificateProblems(all: readonly ProblemOf<'certificate'>[]): FleetProblem[] {
+  return [...groupBy(all, ({ service }) => service)].map(([service, own]): FleetProblem => {
+    const [worst] = listFindings(own.map(({ certificate }) => certificate));
+    const balancers = traffic.value.verdicts.filter((each) => each.service === service).map(({ node }) => node);
     const sentence = buildPhrase(selectHeadline(worst), {
-      host: escapeInvisible(formatList(affected)),
-      name: escapeInvisible(worst.name),
+      host: escapeInvisible(formatList(worst?.nodes.length ? worst.nodes : [...new Set(balancers)])),
+      name: escapeInvisible(worst?.name ?? ''),
     });
     return {
+      ...standFor(own),
+      ...toHeadline(sentence),
       kind: 'service',
-      level: worst.state === 'expiring' ? 'warn' : 'bad',
       subject: service,
-      since: undefined,
-      title: toPlainText(sentence),
-      sentence: withPeriod(sentence),
-      why: worst.text === undefined ? '' : toSentence(escapeInvisible(worst.text)),
+      why: worst?.text === undefined ? '' : toSentence(escapeInvisible(worst.text)),
       link: ['services', fromText(service)],
     };
   });
 }
 
-function findProblem(file: RenderedFile, findings: readonly Finding[]): FleetProblem | undefined {
-  const routing = file.report?.routing;
-  if (routing === undefined) return undefined;
-  const { host, path, id } = file;
+/** Names only the worst certificate, because one cause often affects many hosts. */
+export function describeFileCertificates(
+  file: RenderedFile,
+  reasons: readonly string[],
+): Headline & Pick<FleetProblem, 'why'> {
+  const { host, path, report } = file;
   const isThisFile = (balancer: string): boolean => balancer === host || balancer === `${host}:${path}`;
-  const [worst, ...others] = findings.filter(
+  const [worst, ...others] = listFindings(certificates.value).filter(
     ({ group, nodes: affected }) =>
-      group === routing.certificates?.group && (affected.length === 0 || affected.some(isThisFile)),
+      group === report?.routing?.certificates?.group && (affected.length === 0 || affected.some(isThisFile)),
   );
-  const [reason] = routing.certificateProblems;
-  if (worst === undefined && reason === undefined) return undefined;
-  const sentence = buildPhrase(selectHeadline(worst), {
-    host,
-    file: getFileName(file),
-    name: escapeInvisible(worst?.name ?? ''),
-  });
-  const cause = escapeInvisible((worst === undefined ? reason : worst.text) ?? '');
+  const values = { host, file: getFileName(file), name: escapeInvisible(worst?.name ?? '') };
+  const cause = escapeInvisible((worst === undefined ? reasons[0] : worst.text) ?? '');
   const more = pluralize(others.length, '{n} more certificate has a problem', '{n} more certificates have problems');
   return {
-    kind: 'file',
-    level: worst === undefined || worst.state === 'expiring' ? 'warn' : 'bad',
-    subject: path,
-    since: undefined,
-    title: toPlainText(sentence),
-    sentence: withPeriod(sentence),
+    ...toHeadline(buildPhrase(selectHeadline(worst), values)),
     why: [cause, others.length === 0 ? '' : more].flatMap((text) => (text === '' ? [] : toSentence(text))).join(' '),
-    link: ['files', id],
   };
 }
-
-const toSentence = (text: string): string => text.replace(/\.?$/, t('.'));
 
 function selectHeadline(worst: Finding | undefined): string {
   if (worst === undefined) return t('*{file} on {host} has a certificate problem*');

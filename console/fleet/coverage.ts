@@ -5,6 +5,7 @@ import { SUBSCRIBERS_PREFIX } from '../../model/releases/prefixes.ts';
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
+import { state as connection } from '../store/live.ts';
 import type { PairMirror } from '../store/mirror.ts';
 import { formatList, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
@@ -26,12 +27,20 @@ export const deferredWarning = signal('');
 export const findingsWarning = signal('');
 
 export const isLoading = computed(
-  () => !areDeferredProblemsLoaded.value || isFleetLoading.value || filesMirror.state.value === 'reading',
+  () =>
+    connection.value === 'connecting' ||
+    !areDeferredProblemsLoaded.value ||
+    isFleetLoading.value ||
+    filesMirror.state.value === 'reading',
 );
 
 /** Renderer and subscriber reports have no bearing on service health. */
-export const isHealthUnknown = computed(() =>
-  sources.value.some(([source]) => source !== filesMirror && source !== subscribers && source.state.value === 'failed'),
+export const isHealthUnknown = computed(
+  () =>
+    connection.value === 'reconnecting' ||
+    sources.value.some(
+      ([source]) => source !== filesMirror && source !== subscribers && source.state.value === 'failed',
+    ),
 );
 
 /** Like {@link coverageWarning}, but does not cover failing requests. */

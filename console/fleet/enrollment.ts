@@ -3,8 +3,8 @@ import { escapeInvisible, fromText } from '../store/bytes.ts';
 import type { EnrollmentProblem } from '../store/cluster.ts';
 import { formatList, t } from '../text/text.ts';
 import { cluster } from './members.ts';
-import { buildPhrase, toPlainText } from './phrase.ts';
-import { type FleetProblem, formatNodeNames, withPeriod } from './problems.ts';
+import { buildPhrase } from './phrase.ts';
+import { type FleetProblem, formatNodeNames, toHeadline } from './problem-text.ts';
 
 export function findEnrollmentProblems(): FleetProblem[] {
   return (cluster.value?.enrollment?.failures ?? []).map((failure) => {
@@ -15,9 +15,7 @@ export function findEnrollmentProblems(): FleetProblem[] {
       kind: 'node',
       level: 'warn',
       subject: hosts.length === 1 ? names : t('hosts'),
-      since: undefined,
-      title: toPlainText(sentence),
-      sentence: withPeriod(sentence),
+      ...toHeadline(sentence),
       why: describeEnrollmentFailure(failure),
       link: hosts.length === 1 ? ['nodes', fromText(hosts[0]!)] : ['nodes'],
     };

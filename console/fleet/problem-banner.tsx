@@ -1,12 +1,14 @@
 /** A screen's headline: the problem, when it began, its cause, and the relevant actions. */
 import type { ComponentChildren, JSX } from 'preact';
+import { useState } from 'preact/hooks';
 import { buildHref } from '../routing/route.ts';
 import { mayWriteKey } from '../store/permissions.ts';
-import { t } from '../text/text.ts';
+import { pluralize, t } from '../text/text.ts';
 import { findCauseLazily } from './lazy-causes.ts';
 import { openUndo } from './lazy-undo.tsx';
 import type { Phrase } from './phrase.ts';
-import { type FleetProblem, formatAuthorName, formatMoreProblems } from './problems.ts';
+import type { FleetProblem } from './problem-text.ts';
+import { formatAuthorName } from './problems.ts';
 
 export function PhraseText({ phrase }: { phrase: Phrase }): JSX.Element {
   return (
@@ -36,10 +38,12 @@ export interface ProblemBannerProps {
   readonly children?: ComponentChildren;
 }
 
-/** Maximum number of additional problems listed individually. */
-const OTHERS_MAX = 3;
+/** The number of additional problems that are listed at first, and that each click adds. */
+const OTHERS_SHOWN = 3;
+const OTHERS_ADDED = 100;
 
 export function ProblemBanner({ problem, others = [], note = '', isOpen, children }: ProblemBannerProps): JSX.Element {
+  const [shown, setShown] = useState(OTHERS_SHOWN);
   const { why, link, kind, subject } = problem;
   const cause = findCauseLazily(problem);
   const undo = cause?.canUndo === true ? cause.change : undefined;
@@ -53,14 +57,20 @@ export function ProblemBanner({ problem, others = [], note = '', isOpen, childre
       {why === '' ? null : <p>{why}</p>}
       {others.length === 0 ? null : (
         <ul class="others">
-          {others.slice(0, OTHERS_MAX).map((other) => (
+          {others.slice(0, shown).map((other) => (
             <li key={other.title + other.subject}>
-              <a href={buildHref(...other.link)}>
+              <a href={buildHref(...other.link)} title={other.why}>
                 <PhraseText phrase={other.sentence} />
               </a>
             </li>
           ))}
-          {others.length <= OTHERS_MAX ? null : <li class="soft">{formatMoreProblems(others.length - OTHERS_MAX)}</li>}
+          {others.length <= shown ? null : (
+            <li>
+              <button type="button" class="link" onClick={() => setShown(shown + OTHERS_ADDED)}>
+                {pluralize(others.length - shown, '{n} more problem', '{n} more problems')}
+              </button>
+            </li>
+          )}
         </ul>
       )}
       {note === '' ? null : <p class="warn">{note}</p>}

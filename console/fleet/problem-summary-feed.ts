@@ -21,7 +21,7 @@ function updateProblemSummary(): void {
     counts: Object.fromEntries(
       [...groupBy(problems.value, ({ kind }) => kind)].map(([kind, all]) => [kind, all.length]),
     ),
-    title: worst?.level === 'bad' ? worst.title : '',
+    title: worst?.title ?? '',
     accepts,
     since: accepts || worst?.since === undefined ? '' : formatPastTime(worst.since),
   };

@@ -1,7 +1,7 @@
 /** The summary of problems that the navigation bar and the tab title show. */
 
 import { signal } from '@preact/signals';
-import type { ProblemKind } from './problems.ts';
+import type { ProblemKind } from './problem-text.ts';
 
 export interface ProblemSummary {
   /** Number of problems of each kind that need attention. */

@@ -1,9 +1,8 @@
 /** Live view of the rollout groups that the user may read. Not part of the initial bundle. */
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
-import { withoutEndedHalts } from '../../model/rollouts/ended-halts.ts';
+import { keepOpenHalts, listHaltIds, withoutEndedHalts } from '../../model/rollouts/ended-halts.ts';
 import { type GroupProgress, summarizeRollouts } from '../../model/rollouts/progress.ts';
-import type { Crash } from '../../model/rollouts/records.ts';
 import type { Bytes } from '../store/bytes.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { haltSource } from './halt-source.ts';
@@ -13,32 +12,19 @@ import { subscribers } from './records.ts';
 export const RECHECK_MS = 5000;
 
 const storedRollouts = computed(() => summarizeRollouts(subscribers.pairs.value.values()));
-const formatCrashId = ({ id, change }: Crash): string => `${id}@${change.revision}`;
-const listHaltIds = (groups: readonly GroupProgress[]): string[] =>
-  groups.flatMap(({ halts, crashes }) => [
-    ...halts.flatMap(({ record }) => record?.id ?? []),
-    ...crashes.map(formatCrashId),
-  ]);
 const storedHaltIds = computed(() => listHaltIds(storedRollouts.value).join());
 /** The stored halts and crashes that were last checked, and the subset that is still in effect. */
 const checkedHalts = signal<{ readonly ids: string; readonly open: ReadonlySet<string> }>({ ids: '', open: new Set() });
 const recheckRequests = signal(0);
 
-function keepOpenHalts(group: GroupProgress): GroupProgress {
-  const { open } = checkedHalts.value;
-  return {
-    ...group,
-    halts: group.halts.filter(({ record }) => record === undefined || open.has(record.id)),
-    crashes: group.crashes.filter((crash) => open.has(formatCrashId(crash))),
-  };
-}
+const keepChecked = (group: GroupProgress): GroupProgress => keepOpenHalts(group, checkedHalts.value.open);
 
-export const rollouts = computed((): readonly GroupProgress[] => storedRollouts.value.map(keepOpenHalts));
+export const rollouts = computed((): readonly GroupProgress[] => storedRollouts.value.map(keepChecked));
 
 /** The groups that read `prefix`, without the records under their other prefixes, which refer to other releases. */
 export function listRolloutsUnder(prefix: Bytes): GroupProgress[] {
   const pairs = [...subscribers.pairs.value.values()].filter(({ key }) => key.startsWith(SUBSCRIBERS_PREFIX + prefix));
-  return summarizeRollouts(pairs).map(keepOpenHalts);
+  return summarizeRollouts(pairs).map(keepChecked);
 }
 
 /** Call this after a write that may have ended a halt. */

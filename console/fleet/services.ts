@@ -1,46 +1,21 @@
-/**
- * Live copy of the shared fleet model (model/fleet/). A change rebuilds only the affected services. Keeps a ten-minute
- * history of instance transitions and removals.
- */
+/** Live copy of the shared fleet model (model/fleet/). A change rebuilds only the affected services. */
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { buildFleet } from '../../model/fleet/fleet.ts';
 import type { InstanceState, InstanceStatus } from '../../model/fleet/instance-status.ts';
 import { DEFAULT_ROOTS, type FleetRecord, type InstancePart, parseFleetKey } from '../../model/fleet/records.ts';
-import { buildInstances, buildServiceStatus, type ServiceStatus } from '../../model/fleet/service-status.ts';
-import { compareNames } from '../../model/grouping.ts';
-import { InvalidRecord } from '../../model/invalid-record.ts';
-import { isUsable } from '../../model/services/catalog.ts';
+import { buildInstances, type ServiceStatus } from '../../model/fleet/service-status.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
-import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { createSetting } from '../preferences/settings.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
-import type { PairChange } from '../store/live.ts';
 import { PairMirror } from '../store/mirror.ts';
-import { mirror as overrides, parseEffectiveOverride, watchOverrides } from '../store/overrides.ts';
+import { mirror as overrides, watchOverrides } from '../store/overrides.ts';
 import { withRefCount } from '../store/ref-count.ts';
 import { templates } from '../store/templates.ts';
 import { failures, markers, nodeRecords, PAGE_SIZE, watchRecords } from './records.ts';
 
-export interface FleetInstance extends InstanceStatus {
-  /** Number of recent up/down transitions observed by this page. */
-  readonly turns: number;
-}
-
-export interface FleetService extends ServiceStatus {
-  readonly instances: readonly FleetInstance[];
-  /**
-   * When the last instance was removed. Undefined if instances remain, or if that happened before the console was
-   * opened.
-   */
-  readonly goneAt?: number;
-}
-
-/** An instance is flapping if it has this many transitions within {@link WINDOW_MS}. */
-const FLAPS_MIN = 4;
-const WINDOW_MS = 10 * 60_000;
-/** Interval for pruning old transitions. */
-const PRUNE_INTERVAL_MS = 30_000;
+export type FleetInstance = InstanceStatus;
+export type FleetService = ServiceStatus;
 
 const prefixesSetting = createSetting('services');
 /** The prefixes under which the agent writes `<name>/<id>`. */
@@ -56,7 +31,7 @@ export function setPrefixes(text: string): void {
   prefixes.value = next;
 }
 
-const textRoots = computed(() => prefixes.value.map((prefix) => `${prefix.replace(/\/+$/, '')}/`));
+export const textRoots = computed(() => prefixes.value.map((prefix) => `${prefix.replace(/\/+$/, '')}/`));
 export const roots = computed(() => textRoots.value.map(fromText));
 
 /** Watches the services. Returns a function that stops watching. */
@@ -65,72 +40,28 @@ export const watchServices = withRefCount(() => {
   const stopPrefixes = effect(() => {
     const { value } = roots;
     stop();
-    stop = untracked(() => mirror.watchReadable(value, recordTransitions));
+    stop = untracked(() => mirror.watchReadable(value));
   });
   const others = [watchRecords(), watchOverrides()];
-  const timer = setInterval(pruneHistory, PRUNE_INTERVAL_MS);
   return () => {
-    clearInterval(timer);
     stopPrefixes();
     stop();
     for (const each of others) each();
   };
 });
 
-/** Times at which each instance became usable or unusable, by key. An instance has one key per layout. */
-const transitions = signal<ReadonlyMap<string, readonly number[]>>(new Map());
-const removalTimes = signal<ReadonlyMap<string, number>>(new Map());
-
-export const isFlapping = ({ turns: seen }: FleetInstance): boolean => seen >= FLAPS_MIN;
-
-function recordTransitions(changes: readonly PairChange[]): void {
-  const now = Date.now();
-  const nextTransitions = new Map(transitions.peek());
-  const nextRemovalTimes = new Map(removalTimes.peek());
-  for (const { type, pair, previous } of changes) {
-    const record = parseRecord(pair);
-    if (record?.kind !== 'instance') continue;
-    const isTransition = (type === 'put' && isUp(pair)) !== isUp(previous);
-    // A drain is deliberate, and so is a restart during it.
-    if (isDrained(record)) nextTransitions.delete(record.key);
-    else if (isTransition) nextTransitions.set(record.key, [...(nextTransitions.get(record.key) ?? []), now]);
-    if (type === 'delete') nextRemovalTimes.set(record.name, now);
-  }
-  transitions.value = nextTransitions;
-  removalTimes.value = nextRemovalTimes;
-}
-
-function isDrained({ name, id }: InstancePart): boolean {
-  const pair = overrides.pairs.peek().get(fromText(`${OVERRIDES_PREFIX}${name}/${id}`));
-  return pair !== undefined && parseEffectiveOverride(pair.value).state !== undefined;
-}
-
-function isUp(pair: Pair | undefined): boolean {
-  const part = pair && parseRecord(pair);
-  return part?.kind === 'instance' && !(part.record instanceof InvalidRecord) && isUsable(part.record.instance);
-}
-
-function pruneHistory(): void {
-  const from = Date.now() - WINDOW_MS;
-  const recent = [...transitions.peek()].map(([name, times]) => [name, times.filter((at) => at > from)] as const);
-  if (transitions.peek().size > 0) transitions.value = new Map(recent.filter(([, times]) => times.length > 0));
-  if (removalTimes.peek().size > 0)
-    removalTimes.value = new Map([...removalTimes.peek()].filter(([, at]) => at > from));
-}
+type MirroredRecord = FleetRecord & { readonly created: number };
 
 /** Parse cache, so that a change to one key re-parses only that key. */
-const recordCache = new WeakMap<Pair, FleetRecord | undefined>();
+const recordCache = new WeakMap<Pair, MirroredRecord | undefined>();
 
-export function parseRecord(pair: Pair): FleetRecord | undefined {
-  let record = recordCache.get(pair);
-  if (record === undefined && !recordCache.has(pair)) {
-    record = parseFleetKey(
-      { key: toLossyText(pair.key), value: toLossyText(pair.value), lease: pair.lease },
-      textRoots.peek(),
-    );
-    recordCache.set(pair, record);
+export function parseRecord(pair: Pair): MirroredRecord | undefined {
+  if (!recordCache.has(pair)) {
+    const stored = { key: toLossyText(pair.key), value: toLossyText(pair.value), lease: pair.lease };
+    const record = parseFleetKey(stored, textRoots.peek());
+    recordCache.set(pair, record && { ...record, created: pair.createRevision });
   }
-  return record;
+  return recordCache.get(pair);
 }
 
 const MIRRORS = [mirror, failures, overrides, markers, nodeRecords];
@@ -152,42 +83,38 @@ const sources = MIRRORS.map(({ pairs }) =>
 );
 const reports = computed(() =>
   templates.value.map(
-    ({ key, node, report }): FleetRecord => ({ kind: 'file', key, lease: '0', node, record: report }),
+    ({ key, node, report }): MirroredRecord => ({ kind: 'file', key, lease: '0', created: 0, node, record: report }),
   ),
 );
 
 interface CachedService {
   readonly parts: readonly InstancePart[];
-  /** The service's holds and transition count, serialized for comparison. */
+  /** The service's holds, serialized for comparison. */
   readonly extras: string;
   readonly instances: FleetInstance[];
 }
 
 let serviceCache = new Map<string, CachedService>();
 
-const fleet = computed(() => {
-  if (isFleetLoading.value) return buildFleet([]);
-  const before = serviceCache;
-  serviceCache = new Map();
-  const seen = transitions.value;
-  const countTransitions = (key: string) => seen.get(key)?.length ?? 0;
+export const fleetRecords = computed((): readonly MirroredRecord[] => {
+  if (isFleetLoading.value) return [];
   const records = reports.value.concat(...sources.map(({ value }) => value));
   // Without the instance keys, markers alone cannot show which instances have expired.
   const isComplete = mirror.state.value === 'ready' && !mirror.isPartial;
-  const usable = isComplete ? records : records.filter((part) => part.kind !== 'marker' || isFullyRead(part.name));
-  return buildFleet(usable, (name, parts, holds) => {
-    const totalTransitions = seen.size === 0 ? 0 : parts.reduce((sum, { key }) => sum + countTransitions(key), 0);
-    const extras = JSON.stringify([totalTransitions, ...(holds ?? [])]);
+  return isComplete ? records : records.filter((part) => part.kind !== 'marker' || isFullyRead(part.name));
+});
+
+export const fleet = computed(() => {
+  const before = serviceCache;
+  serviceCache = new Map();
+  return buildFleet(fleetRecords.value, (name, parts, holds) => {
+    const extras = JSON.stringify([...(holds ?? [])]);
     const known = before.get(name);
     const isSame =
       known?.extras === extras &&
       known.parts.length === parts.length &&
       parts.every((part, i) => part === known.parts[i]);
-    const instances = isSame
-      ? known.instances
-      : buildInstances(name, parts, holds).map((instance) =>
-          Object.assign(instance, { turns: Math.max(0, ...instance.keys.map(countTransitions)) }),
-        );
+    const instances = isSame ? known.instances : buildInstances(name, parts, holds);
     serviceCache.set(name, { parts, extras, instances });
     return instances;
   });
@@ -203,24 +130,16 @@ export const services = computed((): readonly FleetService[] => {
   // Renderers use the default layouts, so only those can confirm that a service is missing.
   const seesDefaults = textRoots.value.some((root) => DEFAULT_ROOTS.includes(root));
   const isUnread = mirror.state.value === 'failed' && mirror.pairs.value.size === 0;
-  for (const service of fleet.value.services as readonly FleetService[]) {
+  for (const service of fleet.value.services) {
     const { name, instances, total } = service;
     // Before the first successful read, other records alone would make every service look down.
     if (isUnread || countLayouts(name) === 0) continue;
     const known = previousServices.get(name);
     if (total > 0) next.set(name, known?.instances === instances && known.total === total ? known : service);
-    else if (seesDefaults && isFullyRead(name))
-      next.set(name, { ...service, ...(removalTimes.value.has(name) && { goneAt: removalTimes.value.get(name)! }) });
-  }
-  const { size } = next;
-  for (const [name, goneAt] of removalTimes.value) {
-    if (next.has(name)) continue;
-    const known = previousServices.get(name);
-    next.set(name, known?.goneAt === goneAt ? known : { ...buildServiceStatus(name, []), instances: [], goneAt });
+    else if (seesDefaults && isFullyRead(name)) next.set(name, service);
   }
   previousServices = next;
-  const all = [...next.values()];
-  return all.length === size ? all : all.sort((a, b) => compareNames(a.name, b.name));
+  return [...next.values()];
 });
 
 export const countByState = ({ instances }: FleetService, ...states: readonly InstanceState[]): number =>

@@ -1,27 +1,22 @@
 /** The services that fail real requests, as problems. */
 import { computed } from '@preact/signals';
 import { listFailing } from '../../model/fleet/traffic.ts';
+import { groupBy } from '../../model/grouping.ts';
 import { describeFinding } from '../../model/traffic/finding-text.ts';
 import type { Finding } from '../../model/traffic/records.ts';
 import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { pluralize, t } from '../text/text.ts';
-import { buildPhrase, formatPastTime, toPlainText } from './phrase.ts';
-import { type FleetProblem, withPeriod } from './problems.ts';
-import { countByState, type FleetService, services } from './services.ts';
-import { explainUnknownFindings, findingsByService } from './traffic.ts';
+import { buildHeadline, type FleetProblem, type ProblemOf, standFor } from './problem-text.ts';
+import { type FleetService, services } from './services.ts';
+import { explainUnknownFindings } from './traffic.ts';
 
-/** At most one for each service. A service that is down already has a problem that explains its failing requests. */
-export const trafficProblems = computed((): FleetProblem[] => {
-  const down = new Set(services.value.filter(isDown).map(({ name }) => name));
-  return [...findingsByService.value].flatMap(([name, own]) => (down.has(name) ? [] : findTrafficProblem(name, own)));
-});
+/** One for each service. */
+export const describeTrafficProblems = (all: readonly ProblemOf<'traffic'>[]): FleetProblem[] =>
+  [...groupBy(all, ({ finding }) => finding.service)].map(([name, own]) => describeFindings(name, own));
 
 export const trafficWarning = computed(() =>
   explainUnknownFindings(services.value.filter(hasRoutes).map(({ name }) => name)),
 );
-
-const isDown = (service: FleetService): boolean =>
-  countByState(service, 'up') === 0 && countByState(service, 'failing') > 0;
 
 const hasRoutes = ({ instances }: FleetService): boolean =>
   instances.some(({ instance }) => instance?.routes !== undefined);
@@ -37,25 +32,23 @@ export function summarizeFindings(findings: readonly Finding[]): string {
     : pluralize(instances.length, '{n} instance failing requests', '{n} instances failing requests');
 }
 
-/** `findings` are sorted oldest first, and not empty. */
-function findTrafficProblem(name: string, findings: readonly Finding[]): FleetProblem {
+/** `sources` are sorted with the most serious first, and not empty. */
+function describeFindings(name: string, sources: readonly ProblemOf<'traffic'>[]): FleetProblem {
+  const findings = sources.map(({ finding }) => finding);
   const { routes, instances } = listFailing(findings);
-  const worst = findings.find(({ instance }) => instance === undefined) ?? findings[0]!;
+  const worst = findings[0]!;
   const [plain, withTime] = selectHeadlines(routes.length, instances.length);
   const values = {
     name: escapeInvisible(name),
     route: escapeInvisible(worst.route),
     id: escapeInvisible(worst.instance ?? ''),
     n: routes.length || instances.length,
-    time: formatPastTime(worst.sinceMs),
   };
   return {
     kind: 'service',
-    level: routes.length > 0 ? 'bad' : 'warn',
+    ...standFor(sources),
     subject: name,
-    since: worst.sinceMs,
-    title: toPlainText(buildPhrase(plain, values)),
-    sentence: withPeriod(buildPhrase(withTime, values)),
+    ...buildHeadline(plain, withTime, values, worst.sinceMs),
     why: `${formatFinding(worst)} ${suggestRemedy(worst)}`,
     summary: summarizeFindings(findings),
     link: ['services', fromText(name)],

@@ -11,11 +11,11 @@ import { withRefCount } from '../store/ref-count.ts';
 import { t } from '../text/text.ts';
 import { PAGE_SIZE } from './records.ts';
 
-const mirror = new PairMirror(PAGE_SIZE);
+export const trafficMirror = new PairMirror(PAGE_SIZE);
 
-export const watchTraffic = withRefCount(() => mirror.watchReadable([TRAFFIC_PREFIX]));
+export const watchTraffic = withRefCount(() => trafficMirror.watchReadable([TRAFFIC_PREFIX]));
 
-export const isTrafficLoading = computed(() => mirror.state.value === 'reading');
+export const isTrafficLoading = computed(() => trafficMirror.state.value === 'reading');
 
 /** Every load balancer has a record for every routed service, so a change re-parses only its own key. */
 const recordCache = new WeakMap<Pair, TrafficRecord | undefined>();
@@ -26,7 +26,7 @@ function parseRecord(pair: Pair): TrafficRecord | undefined {
 }
 
 export const traffic = computed(() =>
-  buildTraffic([...mirror.pairs.value.values()].flatMap((pair) => parseRecord(pair) ?? [])),
+  buildTraffic([...trafficMirror.pairs.value.values()].flatMap((pair) => parseRecord(pair) ?? [])),
 );
 
 export const findingsByService = computed(() => groupBy(traffic.value.findings, ({ service }) => service));
@@ -35,8 +35,8 @@ export const findingsByService = computed(() => groupBy(traffic.value.findings, 
 export function explainUnknownFindings(names: readonly string[]): string {
   if (names.length === 0) return '';
   const values = { prefix: TRAFFIC_PREFIX };
-  if (mirror.state.value === 'failed' && !mirror.isDenied)
+  if (trafficMirror.state.value === 'failed' && !trafficMirror.isDenied)
     return t('Failing requests may be hidden: failed to read {prefix}.', values);
-  if (names.every((name) => mirror.covers(fromText(`${TRAFFIC_PREFIX}${name}/`)))) return '';
+  if (names.every((name) => trafficMirror.covers(fromText(`${TRAFFIC_PREFIX}${name}/`)))) return '';
   return t('Failing requests may be hidden: you do not have permission to read {prefix}.', values);
 }

@@ -17,3 +17,6 @@ export const isDeleted = (keyCount: number, stable: ReleaseRecord | undefined): 
 
 export const describeDeletion = ({ prefix, release }: Deletion): string =>
   `all keys under ${prefix} were deleted; restore them with "rosterctl config publish ${prefix}@${release} --force", or publish the prefix with --allow-empty`;
+
+/** Whether an instance gives {@link describeDeletion} as its reason for rejecting a release. */
+export const isDeletionReason = (why: string): boolean => /^all keys under .* were deleted; /s.test(why);

@@ -30,6 +30,21 @@ export async function readRollouts(store: Store, source: HaltSource, prefix: Byt
   return groups;
 }
 
+const formatCrashId = ({ id, change }: Crash): string => `${id}@${change.revision}`;
+
+/** Identifies the halts and crashes that can end, so that {@link keepOpenHalts} can apply the result of a check later. */
+export const listHaltIds = (groups: readonly GroupProgress[]): string[] =>
+  groups.flatMap(({ halts, crashes }) => [
+    ...halts.flatMap(({ record }) => record?.id ?? []),
+    ...crashes.map(formatCrashId),
+  ]);
+
+export const keepOpenHalts = (group: GroupProgress, open: ReadonlySet<string>): GroupProgress => ({
+  ...group,
+  halts: group.halts.filter(({ record }) => record === undefined || open.has(record.id)),
+  crashes: group.crashes.filter((crash) => open.has(formatCrashId(crash))),
+});
+
 const readResumption = async (source: HaltSource, { prefix }: GroupProgress): Promise<Resumption> =>
   parseResumption((await source.readValue(encodeUtf8(formatResumeKey(prefix)))) ?? '');
 

@@ -239,3 +239,11 @@ export function listUncoordinatedSubscribers(
     reporters.some(({ restartsAtOnce, service }) => restartsAtOnce || (service !== undefined && names.has(service))),
   );
 }
+
+/** Whether every member is unhealthy, in which case the last release is a suspect. */
+export function hasOutage({ members, turns }: GroupProgress): boolean {
+  const release = members[0]?.release ?? 0;
+  const isDown = ({ state, check, runs }: RolloutMember): boolean =>
+    state === 'unhealthy' || (state === 'restarting' && check !== undefined && runs === release);
+  return release >= 2 && turns === 0 && members.every(isDown);
+}

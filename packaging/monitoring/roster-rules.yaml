@@ -112,6 +112,13 @@ groups:
         annotations:
           summary: "{{ $labels.route }} ({{ $labels.service }}) answers more than 5% of its requests with a 5xx status"
           description: If all instances fail alike, `rosterctl failing` lists the route only once most requests fail. Check the service's dependencies and recent changes.
+      - alert: RosterFleetProblem
+        expr: max by (job) (roster_fleet_problems{severity="critical"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "A service, route, node, file or rollout is broken (count: {{ $value }})"
+          description: Run `rosterctl failing` or open the console to see what is wrong, and `rosterctl events` to see what led to it.
       - alert: RosterRolloutHalted
         expr: max by (job) (roster_rollouts_halted or roster_confd_rollouts_halted) > 0
         for: 1m

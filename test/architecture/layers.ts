@@ -232,10 +232,8 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   ],
   'server/api/http': ['lib/flags', 'lib/grpc/call', 'lib/grpc/server', 'lib/grpc/http2', 'server/config', 'core'],
   'server/api/monitoring': [
-    'model/backup-report.ts',
-    'model/production-settings.ts',
-    'model/releases/report.ts',
-    'model/rollouts',
+    'model',
+    'server/api/threads',
     ...BASIC_LIBRARIES,
     'lib/grpc/call',
     'server/api/rpc',

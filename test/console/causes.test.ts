@@ -175,22 +175,4 @@ reload_cmd = "true"\nconfirm_reload = "status"\n`,
     await client.delete(GEO_OVERRIDE);
     await activity('geo geo-1').getByText('Updated geo.conf on lb-1').waitFor();
   });
-
-  it('reports flapping for repeated check failures, but not for repeated drains', async () => {
-    await open('services/geo');
-    const waitForState = (state: string) =>
-      page.getByRole('row', { name: 'geo-1' }).getByText(state, { exact: true }).waitFor();
-    for (let i = 0; i < 2; i++) {
-      await client.put(GEO_OVERRIDE, '{"state":"draining"}');
-      await waitForState('Drained');
-      await client.delete(GEO_OVERRIDE);
-      await waitForState('Healthy');
-    }
-    for (const state of ['Healthy', 'Flapping']) {
-      await rm(join(directory, 'ready'));
-      await waitForState('Unhealthy');
-      await writeFile(join(directory, 'ready'), '');
-      await waitForState(state);
-    }
-  });
 });

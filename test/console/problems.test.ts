@@ -1,3 +1,4 @@
+import { effect } from '@preact/signals';
 import { beforeEach, expect, it } from 'vitest';
 import { buildProcessKeys } from '../model/fleet/keys.ts';
 
@@ -9,13 +10,18 @@ const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
   { cluster },
   { toPlainText: plain },
-  { problems },
+  { problems, deferredProblems },
   { failures, markers, nodeRecords, reads },
   { mirror: registered, services },
   files,
 ] = await Promise.all(['members', 'phrase', 'problems', 'records', 'services', 'files'].map(importModule));
 const templates = files.filesMirror;
 const { mirror: overrides } = await loadStore('overrides');
+const { state: connection } = await loadStore('live');
+const { recordProblems } = await importModule('record-problems');
+effect(() => {
+  deferredProblems.value = recordProblems.value;
+});
 
 interface Problem {
   readonly title: string;
@@ -238,4 +244,24 @@ it('names the members whose failed enrollments are unknown', async () => {
   };
   expect(explain([])).toBe('');
   expect(explain(['b', 'c'])).toBe('Failed to check b and c for hosts that cannot enroll.');
+});
+
+it('claims nothing but the lost connection while the server is unreachable', () => {
+  populate(registered, { '/catalog/geo/a': instance({ state: 'failing' }) });
+  connection.value = 'reconnecting';
+  expect(problems.value).toMatchObject([{ level: 'bad', title: 'The server is unreachable' }]);
+  connection.value = 'live';
+  expect(problems.value).toMatchObject([{ title: 'geo is down' }]);
+});
+
+it('reports an invalid route and a conflict, although all instances are healthy', () => {
+  populate(registered, {
+    '/catalog/a/1': instance({ routes: ['shop.test'] }),
+    '/catalog/b/1': instance({ routes: ['shop.test'] }),
+    '/catalog/pay/1': instance({ routes: ['pay.test:stirp'] }),
+  });
+  expect(problems.value).toMatchObject([
+    { title: 'The route pay.test:stirp of pay has a problem', why: expect.stringMatching(/^Invalid: unknown option/) },
+    { title: 'The route shop.test of b has a problem', why: 'Conflict: the route is served by a.' },
+  ]);
 });

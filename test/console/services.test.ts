@@ -299,7 +299,10 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await page.getByText('5 routes, 2 need attention, 1 match').waitFor();
     expect(await search.inputValue()).toBe(Object.keys(searches).at(-1));
     await page.getByRole('link', { name: 'portal' }).click();
-    await region('portal').getByText('Refused (503)').waitFor();
+    await region('portal').getByText('Refused (503)', { exact: true }).waitFor();
+    await region('Status')
+      .getByText('The route admin.example.com/x:strip:sticky:use=sso of portal has a problem')
+      .waitFor();
   });
 
   it('shows the certificates of routes, and their problems on the overview and the file', async () => {
@@ -316,8 +319,12 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     });
     const valid = { name: '*.corp.test', state: 'valid', expiresMs, isServed: true } as const;
     const old = { name: 'old.example.com', state: 'expiring', expiresMs } as const;
-    await publish('lb-2', [valid, { name: old.name, state: 'missing', detail: '<b>rate limited</b>' }]);
-    await publish('lb-3', [valid, old]);
+    await publish(
+      'lb-2',
+      [valid, { name: old.name, state: 'missing', detail: '<b>rate limited</b>' }],
+      ['no certificate'],
+    );
+    await publish('lb-3', [valid, old], ['expires soon']);
     await open('services?view=routes');
     await page.getByRole('row', { name: '*.corp.test/api' }).getByText('(until 15 Jun 2099)').waitFor();
     await page.getByLabel('Search routes').fill('certificate missing');

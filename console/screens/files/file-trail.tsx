@@ -7,7 +7,8 @@ import { Trail, type TrailStep } from '../../components/trail.tsx';
 import { findCause, findFailedService } from '../../fleet/causes.ts';
 import { getFileName, type RenderedFile } from '../../fleet/files.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
-import { type FleetProblem, formatAuthorName, problems } from '../../fleet/problems.ts';
+import type { FleetProblem } from '../../fleet/problem-text.ts';
+import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import { toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 

@@ -1,19 +1,19 @@
 /** The Files screen: rendered files that need attention first, then the rest grouped by host. */
 
-import { signal } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { usePanes } from '../../components/panes.ts';
-import { certificateProblems } from '../../fleet/certificates.ts';
 import { describeLastReload, listKeys } from '../../fleet/file-details.ts';
 import { files, filesMirror, getFileName, type RenderedFile } from '../../fleet/files.ts';
-import { watchFleet } from '../../fleet/problems.ts';
+import { problems, watchFleet } from '../../fleet/problems.ts';
+import { nodes } from '../../fleet/services.ts';
 import { describeFileFailure } from '../../fleet/summaries.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { buildHref, route } from '../../routing/route.ts';
-import type { Bytes } from '../../store/bytes.ts';
+import { type Bytes, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { FilePane } from './file-pane.tsx';
 import { describeActiveVersion, FileState } from './file-state.tsx';
@@ -46,10 +46,13 @@ export function Screen(): JSX.Element {
   );
 }
 
-const findCertificateProblem = ({ id }: RenderedFile) => certificateProblems.value.find(({ link }) => link[1] === id);
+/** The problems of load balancers that a file's state does not show, keyed by the file's ID. */
+const proxyProblems = computed(
+  () => new Map(problems.value.flatMap((each) => (each.sources?.[0]?.kind === 'proxy' ? [[each.link[1], each]] : []))),
+);
 
 const needsAttention = (file: RenderedFile): boolean =>
-  (file.state !== 'ok' && file.state !== 'waiting') || findCertificateProblem(file) !== undefined;
+  (file.state !== 'ok' && file.state !== 'waiting') || proxyProblems.value.has(file.id);
 
 /**
  * Returns the file to show until the user selects one: the first with a problem at load time. It does not change when
@@ -89,6 +92,7 @@ function List({ all, open }: ListProps): JSX.Element {
         />
       </div>
       {hasFailed() ? <ErrorMessage what={t('Failed to load files.')} error={filesMirror.error.value} /> : null}
+      <LostRenderers />
       {all.length === 0 ? <EmptyState /> : null}
       {all.length > 0 && found.length === 0 ? <p class="part soft">{t('No matching files.')}</p> : null}
       {failing.length === 0 ? null : (
@@ -105,7 +109,7 @@ function List({ all, open }: ListProps): JSX.Element {
                   <Row key={file.id} file={file} isOpen={file.id === open} place={file.host}>
                     <p>
                       {describeFileFailure(file)} {describeActiveVersion(file)}{' '}
-                      {findCertificateProblem(file)?.sentence.map(({ text }) => text)}
+                      {proxyProblems.value.get(file.id)?.sentence.map(({ text }) => text)}
                     </p>
                   </Row>
                 ))}
@@ -115,6 +119,24 @@ function List({ all, open }: ListProps): JSX.Element {
         </section>
       )}
       <Hosts all={found.filter((file) => !needsAttention(file))} open={open} />
+    </>
+  );
+}
+
+/** A renderer's reports expire with it, so only its node can be named. */
+function LostRenderers(): JSX.Element {
+  const lost = nodes.value.filter(({ processes }) =>
+    processes.some(({ role, state }) => role === 'renderer' && state === 'unreachable'),
+  );
+  return (
+    <>
+      {lost.map(({ name }) => (
+        <p class="part bad" key={name}>
+          <a href={buildHref('nodes', fromText(name))}>
+            {t('The renderer on {name} is unreachable, so its files no longer update.', { name })}
+          </a>
+        </p>
+      ))}
     </>
   );
 }

@@ -2,7 +2,7 @@
  * Layout of the topology diagram, in pixels from its top edge. The store's lines and connectors are derived from it.
  */
 import type { RenderedFile } from '../../fleet/files.ts';
-import type { FleetProblem } from '../../fleet/problems.ts';
+import type { FleetProblem } from '../../fleet/problem-text.ts';
 import type { FleetService } from '../../fleet/services.ts';
 import { fromText } from '../../store/bytes.ts';
 

@@ -2,6 +2,7 @@
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { isUnchecked } from '../../../model/fleet/instance-status.ts';
+import { listIdleServices } from '../../../model/problems/service-problems.ts';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { coverageWarning, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
 import { files } from '../../fleet/files.ts';
@@ -10,6 +11,7 @@ import { ProblemBanner } from '../../fleet/problem-banner.tsx';
 import { problems, watchFleet } from '../../fleet/problems.ts';
 import { nodes, services } from '../../fleet/services.ts';
 import { buildHref, route } from '../../routing/route.ts';
+import { fromText } from '../../store/bytes.ts';
 import { pluralize, t } from '../../text/text.ts';
 import './overview.css';
 
@@ -72,9 +74,19 @@ function Overview(): JSX.Element {
 /** Status shown when there are no known problems. It reports health only for data that has been loaded. */
 function HealthyStatus(): JSX.Element {
   const unknown = nodes.value.filter(({ state }) => state === 'unknown').length;
+  const idle = listIdle();
   return (
     <section class="lede" aria-label={t('Status')}>
-      <h1>{describeHealth()}</h1>
+      <h1>{describeHealth(idle.length)}</h1>
+      {idle.length === 0 || isLoading.value || isHealthUnknown.value ? null : (
+        <ul class="others">
+          {idle.slice(0, IDLE_SHOWN_MAX).map(([name, text]) => (
+            <li key={name}>
+              <a href={buildHref('services', fromText(name))}>{t(text, { name })}</a>
+            </li>
+          ))}
+        </ul>
+      )}
       {coverageWarning.value !== '' ? <p class="warn">{coverageWarning.value}</p> : null}
       {unknown === 0 || isLoading.value || isHealthUnknown.value ? null : (
         <p>
@@ -87,11 +99,30 @@ function HealthyStatus(): JSX.Element {
   );
 }
 
-function describeHealth(): string {
+const IDLE_SHOWN_MAX = 10;
+
+/** The services that have no instance in use although nothing is wrong, each with the reason. */
+function listIdle(): (readonly [name: string, text: string])[] {
+  const reports = files.value.map(({ node, report }) => ({ node, record: report }));
+  const texts = {
+    drained: t('All instances of {name} are drained or in maintenance.'),
+    stopped: t('{name} has been stopped, so its routes answer 503.'),
+  };
+  const waiting = services.value.filter(({ healthy }) => healthy === 0);
+  return [
+    ...new Map([
+      ...waiting.map(({ name }) => [name, t('No instance of {name} is ready yet.')] as const),
+      ...listIdleServices({ services: services.value }, reports).map(
+        ({ name, cause }) => [name, texts[cause]] as const,
+      ),
+    ]),
+  ];
+}
+
+function describeHealth(idle: number): string {
   if (isHealthUnknown.value) return t('Health is unknown');
   if (isLoading.value) return t('Loading…');
   if (services.value.length === 0 && files.value.length === 0) return t('Cluster healthy');
-  const idle = services.value.filter(({ healthy }) => healthy === 0).length;
   const hasUnchecked = services.value.some(({ instances }) => instances.some(isUnchecked));
   if (idle === 0) return hasUnchecked ? t('All services available') : t('All services healthy');
   return pluralize(idle, '{n} service has no instance in use', '{n} services have no instance in use');

@@ -1,7 +1,7 @@
 /** Left side of the topology diagram: one wire per service. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { FleetProblem } from '../../fleet/problems.ts';
+import type { FleetProblem } from '../../fleet/problem-text.ts';
 import type { FleetService } from '../../fleet/services.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';

@@ -7,13 +7,13 @@ import { computed } from '@preact/signals';
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Finding } from '../../../model/traffic/records.ts';
 import { buildPhrase, formatPastTime, type Phrase } from '../../fleet/phrase.ts';
-import { formatAuthorName } from '../../fleet/problems.ts';
+import type { FleetProblem } from '../../fleet/problem-text.ts';
+import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import {
   countByState,
   countUnreachable,
   type FleetInstance,
   type FleetService,
-  isFlapping,
   services,
 } from '../../fleet/services.ts';
 import { findingsByService } from '../../fleet/traffic.ts';
@@ -31,10 +31,10 @@ const KINDS = [
   'requests',
   'fails',
   'expired',
+  'routes',
   'invalid',
   'pending',
   'out',
-  'flaps',
   'starts',
   'release',
   'weight',
@@ -55,6 +55,8 @@ export interface Outlier {
   readonly kind: Kind;
   /** Set for the kind `requests`. */
   readonly findings?: readonly Finding[];
+  /** Set for the kind `routes`. */
+  readonly title?: string;
 }
 
 export interface ClassifiedServices {
@@ -71,7 +73,9 @@ interface Traits {
 }
 
 /** Classification of all services, computed once and shared by the screen and its list. */
-export const classifiedServices = computed(() => classifyServices(services.value, findingsByService.value));
+export const classifiedServices = computed(() =>
+  classifyServices(services.value, findingsByService.value, problems.value),
+);
 
 /** Keyed by identity: any change to a service produces a new object. */
 const traitsCache = new WeakMap<FleetService, Traits>();
@@ -79,7 +83,11 @@ const traitsCache = new WeakMap<FleetService, Traits>();
 export function classifyServices(
   found: readonly FleetService[],
   failing: ReadonlyMap<string, readonly Finding[]> = new Map(),
+  listed: readonly FleetProblem[] = [],
 ): ClassifiedServices {
+  const titles = new Map(
+    listed.toReversed().flatMap(({ kind, subject, title }) => (kind === 'service' ? [[subject, title]] : [])),
+  );
   const all = found.map((service) => ({ service, traits: getTraits(service) }));
   const isRare = (test: (traits: Traits) => boolean, among: (traits: Traits) => boolean = () => true) => {
     const group = all.filter(({ traits }) => among(traits));
@@ -96,8 +104,11 @@ export function classifyServices(
       isSingleRare && isSingle ? 'single' : isOneZoneRare && isSpread(traits) && zones === 1 ? 'zone' : undefined;
     const found = kind ?? other;
     const findings = failing.get(service.name);
-    const isWorse = found !== undefined && KINDS.indexOf(found) < KINDS.indexOf('requests');
-    if (findings !== undefined && !isWorse) unlike.push({ service, kind: 'requests', findings });
+    const title = titles.get(service.name);
+    const isWorseThan = (limit: Kind) => found !== undefined && KINDS.indexOf(found) < KINDS.indexOf(limit);
+    if (findings !== undefined && !isWorseThan('requests')) unlike.push({ service, kind: 'requests', findings });
+    // Any listed problem that the instances do not show concerns a route or its certificate.
+    else if (title !== undefined && !isWorseThan('pending')) unlike.push({ service, kind: 'routes', title });
     else if (found === undefined) alike.push(service);
     else unlike.push({ service, kind: found });
   }
@@ -130,7 +141,6 @@ function findOutlierKind(service: FleetService): Kind | undefined {
   if (instances.some(({ errors }) => errors.length > 0)) return 'invalid';
   if (instances.some(({ isOverridePending }) => isOverridePending)) return 'pending';
   if (has('draining', 'maintenance')) return 'out';
-  if (instances.some(isFlapping)) return 'flaps';
   if (has('starting')) return 'starts';
   if (groupInstances(instances, getInstanceVersion).length > 1) return 'release';
   return groupInstances(instances, ({ weight }) => weight).length > 1 ? 'weight' : undefined;
@@ -161,15 +171,13 @@ function groupInstances<T extends string | number>(
 
 /** `authors` identifies who took each instance out of service, keyed by `<name>/<id>`. */
 export function describeOutlier(
-  { service, kind, findings = [] }: Outlier,
+  { service, kind, findings = [], title = '' }: Outlier,
   authors: ReadonlyMap<string, ChangeAuthor>,
 ): Phrase {
-  const { instances, goneAt, total: all } = service;
+  const { instances, total: all } = service;
   switch (kind) {
     case 'gone':
-      return goneAt === undefined
-        ? buildPhrase(t('*No instances*'))
-        : buildPhrase(t('*No instances* since {time}'), { time: formatPastTime(goneAt) });
+      return buildPhrase(t('*No instances*'));
     case 'weightless':
       return buildPhrase(t('*All weights are 0*'));
     case 'down':
@@ -185,8 +193,8 @@ export function describeOutlier(
       return buildPhrase(t('Invalid record'));
     case 'pending':
       return buildPhrase(t('Override not applied: still receiving traffic'));
-    case 'flaps':
-      return buildPhrase(t('Flapping'));
+    case 'routes':
+      return [{ text: title, marked: true }];
     case 'out':
       return describeOutOfService(service, authors);
     case 'starts':

@@ -1,4 +1,4 @@
-/** Detects unreachable nodes, held instances, stale readers and agent problems for `failing` and `doctor`. */
+/** Detects unreachable nodes, held instances, stale readers and agent problems for `doctor`. */
 import { RosterError } from '../../../core/errors.ts';
 import { buildFleet } from '../../../model/fleet/fleet.ts';
 import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
@@ -12,7 +12,7 @@ import type { Note } from './before-upgrade.ts';
 const NODES_DENIED_MESSAGE = `cannot check nodes without read permission on ${NODES_PREFIX}`;
 
 /** Returns undefined if the user lacks read permission. */
-export async function readNodes(context: Context): Promise<readonly NodeStatus[] | undefined> {
+async function readNodes(context: Context): Promise<readonly NodeStatus[] | undefined> {
   const { records, deniedPrefixes } = await readSources(context, { required: [], optional: ['nodes'] });
   if (deniedPrefixes.length > 0) return undefined;
   const { nodes } = buildFleet(records);

@@ -5,10 +5,11 @@ import type { Pause } from '../../../model/rollouts/controls.ts';
 import {
   findBlockedMember,
   type GroupProgress,
+  hasOutage,
   hasRecovered,
   type ReportedHalt,
 } from '../../../model/rollouts/progress.ts';
-import type { Crash, RolloutMember } from '../../../model/rollouts/records.ts';
+import type { Crash } from '../../../model/rollouts/records.ts';
 import { pluralize } from '../../changes/plan.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { describeCause, displayPrefix, formatConfigCommand, suggestUndo } from './undo.ts';
@@ -72,14 +73,6 @@ export function explainCrash({ instance, reason, log, change }: Crash): Explanat
       ...formatDetail('To undo', suggestUndo(undefined, causes)),
     ],
   };
-}
-
-/** Whether every member is unhealthy, in which case the last release is a suspect. */
-export function hasOutage({ members, turns }: GroupProgress): boolean {
-  const release = members[0]?.release ?? 0;
-  const isDown = ({ state, check, runs }: RolloutMember): boolean =>
-    state === 'unhealthy' || (state === 'restarting' && check !== undefined && runs === release);
-  return release >= 2 && turns === 0 && members.every(isDown);
 }
 
 /** Returns no lines without an outage. `prefix` is that of the release, which may enclose the group's. */

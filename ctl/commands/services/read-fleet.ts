@@ -48,7 +48,7 @@ export interface FleetReadScope extends PrefixFlags {
   readonly optional?: readonly Source[];
 }
 
-export type StoredFleetRecord = FleetRecord & { readonly pair: KeyValue };
+export type StoredFleetRecord = FleetRecord & { readonly pair: KeyValue; readonly created: number };
 
 export interface FleetView extends Fleet {
   readonly records: readonly StoredFleetRecord[];
@@ -87,7 +87,7 @@ export function parseStoredRecord(pair: KeyValue, roots: readonly string[]): Sto
     { key: byteStringToUtf8(pair.key), value: decodeText(pair.value), lease: String(pair.lease) },
     roots,
   );
-  return record && Object.assign(record, { pair });
+  return record && Object.assign(record, { pair, created: pair.create_revision });
 }
 
 /**

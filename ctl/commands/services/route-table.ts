@@ -14,7 +14,7 @@ import type { Context } from '../../context/context.ts';
 import { type Column, getTerminalWidth, printColumns, printText } from '../../output/columns.ts';
 import { certificateToJson } from './certificate-format.ts';
 import { formatNameList, formatQuantity, quote } from './format.ts';
-import type { ListedRoute } from './read-routes.ts';
+import type { ListedRoute } from '../../../model/fleet/listed-routes.ts';
 import { findingToJson } from './read-traffic.ts';
 
 /** The width that the gaps, HEALTHY and a wrapped STATUS need. */

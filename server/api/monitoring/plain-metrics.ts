@@ -9,10 +9,12 @@ export interface LabeledValue<Label extends string> {
   readonly value: number;
 }
 
+type Series<Label extends string> = readonly LabeledValue<Label>[];
+
 /** A metric declares its labels because it may have no series to show them. */
 type Source<Label extends string> =
   | [read: () => number | Promise<number>]
-  | [labelNames: readonly Label[], read: () => readonly LabeledValue<NoInfer<Label>>[]];
+  | [labelNames: readonly Label[], read: () => Series<NoInfer<Label>> | Promise<Series<NoInfer<Label>>>];
 
 export interface PlainMetrics {
   gauge<Label extends string>(name: string, help: string, ...source: Source<Label>): void;

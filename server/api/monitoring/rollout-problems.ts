@@ -12,7 +12,7 @@ import type { KeyValue } from '../../../core/wire/messages.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { Stamp } from '../../../model/rollouts/change.ts';
 import { type HaltSource, withoutEndedHalts } from '../../../model/rollouts/ended-halts.ts';
-import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
+import { type GroupProgress, summarizeRollouts } from '../../../model/rollouts/progress.ts';
 import { parseRecordKey, SECTIONS } from '../../../model/rollouts/records.ts';
 
 /** Number of keys to scan before yielding to other requests. */
@@ -34,21 +34,25 @@ const PROBLEM_SECTIONS = [SECTIONS.halts, SECTIONS.turns, SECTIONS.blocked, SECT
 
 /** `getStore` is called for each read, because a snapshot can replace the store. */
 export async function countRolloutProblems(getStore: () => Store): Promise<RolloutCounts> {
+  const groups = await findTroubledGroups(getStore);
+  const count = (field: 'halts' | 'blocked' | 'crashes'): number =>
+    groups.filter((each) => each[field].length > 0).length;
+  return { halted: count('halts'), blocked: count('blocked'), crashing: count('crashes') };
+}
+
+/** Returns the groups that may have a problem, without their members and their ended halts. */
+export async function findTroubledGroups(getStore: () => Store): Promise<GroupProgress[]> {
   const source = createSource(getStore);
-  const counts = { halted: 0, blocked: 0, crashing: 0 };
+  const groups: GroupProgress[] = [];
   for (const directory of await findCandidates(getStore)) {
     // Read these synchronously, so that a rollout turn that ends between reads does not look abandoned.
     const records = [...PROBLEM_SECTIONS, SECTIONS.alive].map((name) => readRange(getStore(), directory + name));
     if (records.includes(undefined)) continue;
-    for (const group of summarizeRollouts(records.flatMap((entries) => entries ?? []))) {
-      const { halts, blocked, crashes } = await withoutEndedHalts(source, group);
-      if (halts.length > 0) counts.halted++;
-      if (blocked.length > 0) counts.blocked++;
-      if (crashes.length > 0) counts.crashing++;
-    }
+    for (const group of summarizeRollouts(records.flatMap((entries) => entries ?? [])))
+      groups.push(await withoutEndedHalts(source, group));
     await nextTurn();
   }
-  return counts;
+  return groups;
 }
 
 /** Returns the groups' directories. */

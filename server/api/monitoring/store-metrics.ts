@@ -9,10 +9,12 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { toByteString } from '../../../core/util/bytes.ts';
 import { AlarmType } from '../../../core/wire/messages.ts';
 import { BACKUP_REPORT_KEY, parseBackupReport } from '../../../model/backup-report.ts';
+import { PROBLEM_SEVERITIES } from '../../../model/problems/problem.ts';
 import type { Measurements } from '../../member/measurements/measurements.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { computeStoreSize } from '../rpc/store-size.ts';
 import type { RpcCounts } from './call-counts.ts';
+import { FleetProblemCounter } from './fleet-problems.ts';
 import { registerHistogram } from './histogram-metric.ts';
 import { createPlainMetrics } from './plain-metrics.ts';
 import { countRolloutProblems, type RolloutCounts } from './rollout-problems.ts';
@@ -45,6 +47,16 @@ export function registerStoreMetrics(
     const value = typeof found === 'string' ? undefined : found.kvs[0]?.value;
     return ((value && parseBackupReport(toByteString(value)))?.savedMs ?? 0) / 1000;
   });
+  const problems = new FleetProblemCounter(() => machine.store);
+  gauge(
+    'roster_fleet_problems',
+    'Number of problems behind the entries of rosterctl failing. Absent while it is unknown.',
+    ['severity'],
+    async () => {
+      const counts = await problems.read();
+      return counts ? PROBLEM_SEVERITIES.map((severity) => ({ labels: { severity }, value: counts[severity] })) : [];
+    },
+  );
   // A scrape collects all metrics concurrently, so these share one scan.
   let scan: Promise<RolloutCounts> | undefined;
   const countRollouts = (name: keyof RolloutCounts) => async () => {

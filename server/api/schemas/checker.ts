@@ -13,6 +13,7 @@ import {
 } from '../../../lib/formats/schema/rejection.ts';
 import { readBundleSource } from '../../config/package-files.ts';
 import { type BatchLimits, JobThreads, JobTimeoutError, type Task } from '../threads/job-threads.ts';
+import { BUNDLE_CODE } from '../threads/thread-code.ts';
 import type { SchemaViolation, ValidationJob } from './thread.ts';
 
 const FAST_TIMEOUT_MS = 100;
@@ -36,17 +37,10 @@ const FAST_BATCH: BatchLimits<ValidationJob> = {
   measure: (job) => job.schema.length + sumValueBytes(job),
 };
 
-/** Evaluates the source code passed as `data` as a CommonJS module. */
-const THREAD_CODE = `(text) => {
-  const module = { exports: {} };
-  (0, eval)(text)(module.exports, require, module);
-  return module.exports.start();
-}`;
-
 /** Threads start lazily, so a store without schemas never starts one or loads its code. */
 const createThread = (batch?: BatchLimits<ValidationJob>) =>
   new JobThreads<ValidationJob, SchemaViolation>({
-    code: THREAD_CODE,
+    code: BUNDLE_CODE,
     data: () => readBundleSource('dist/threads/schemas.cjs'),
     threadsMax: 1,
     batch,

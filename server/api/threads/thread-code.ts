@@ -56,3 +56,10 @@ parentPort.on('message', (jobs) => {
 });
 `;
 }
+
+/** Evaluates the source code passed as `data` as a CommonJS module, whose `start` returns the job handler. */
+export const BUNDLE_CODE = `(text) => {
+  const module = { exports: {} };
+  (0, eval)(text)(module.exports, require, module);
+  return module.exports.start();
+}`;
