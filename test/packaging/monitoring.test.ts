@@ -62,7 +62,7 @@ describe('alert rules and dashboard', () => {
     const { promtool } = requirePeers(context, 'promtool');
     expect(
       execFileSync(promtool, ['check', 'rules', `${MONITORING_DIRECTORY}roster-rules.yaml`], { encoding: 'utf8' }),
-    ).toContain('SUCCESS: 18 rules found');
+    ).toContain('SUCCESS: 19 rules found');
   });
 
   it('alert on an old backup, but not after a restart', (context) => {

@@ -161,7 +161,7 @@ describe('a drain by instance ID', () => {
     await eventually('a warning', () => agent.warnings.some((text) => text.includes('cannot end the drain')));
     expect(await read()).toMatchObject({ port, state: 'draining' });
     expect(await ctl('service get web')).toMatch(/h1:web-1:80 .* draining/);
-    expect(await site.ctl('failing')).toMatchObject({ code: 1, stdout: expect.stringContaining('1 drained') });
+    expect(await site.ctl('failing')).toMatchObject({ code: 0, stderr: expect.stringContaining('are drained') });
     await ctl(`service resume web ${ID}`);
     await waitFor({ state: 'up' });
   });
