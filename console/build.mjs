@@ -51,7 +51,7 @@ const chunks = [
 
 /** The first load lists the file of every chunk, so hashes are short, and small shared chunks have no name. */
 function nameChunkFile({ name, isDynamicEntry }) {
-  return isDynamicEntry || name === 'main' || name === 'fleet' ? 'assets/[name]-[hash:6].js' : 'assets/[hash:6].js';
+  return isDynamicEntry || name === 'main' || name === 'fleet' ? 'assets/[name]-[hash:8].js' : 'assets/[hash:8].js';
 }
 
 /**
