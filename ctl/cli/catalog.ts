@@ -102,6 +102,10 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/history/history.ts')).addHistoryCommand,
   },
   {
+    commands: { events: 'Shows what happened to services, releases, routes and keys' },
+    load: async () => (await import('../commands/events/events.ts')).addEventsCommand,
+  },
+  {
     commands: { du: 'Shows key counts and sizes under a prefix, grouped by child' },
     load: async () => (await import('../commands/du/du.ts')).addDuCommand,
   },

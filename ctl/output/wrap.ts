@@ -2,6 +2,7 @@
 
 /** Splits text into fixed-width chunks. Keys are never truncated, because users copy them. */
 export function splitByWidth(text: string, width: number): string[] {
+  if (text.length <= width) return [text];
   return text.match(new RegExp(`.{1,${width}}`, 'gsu')) ?? [''];
 }
 

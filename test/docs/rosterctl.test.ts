@@ -14,6 +14,7 @@ it('the examples on the rosterctl page read, restore, export, import and watch k
         'a:2379,b:2379,c:2379': `${a},${b},${c}`,
         '"yesterday 18:00"': '$before',
         '--since 18:00': '--since 1h',
+        '--since 14:00 --until 14:05': '--since 1h --until now',
       },
       steps: {
         'rosterctl put /app/port 8080': {
@@ -27,6 +28,10 @@ roster registrator --log-level warn --no-docker --files services.d --hostname ap
 rosterctl service wait web --healthy 2 > /dev/null`,
           expectedOutput:
             /^SERVICE .*\nweb +2\/2 +unchecked\nDraining app-2:web:8080.\nID .*\napp-1:web:8080 .* unchecked.*\napp-2:web:8080 .* draining .*kernel upgrade\n$/,
+        },
+        'rosterctl events': {
+          expectedOutput:
+            /web\/app-1:web:8080 \(10.0.0.1:8080\) registered\n[\s\S]* Drained web\/app-2:web:8080\n +by .*: kernel upgrade\n/,
         },
         'rosterctl put /app/port 9090': {
           expectedOutput:

@@ -1,0 +1,90 @@
+/** Turns the store's history into one timeline, with one event for each action. Used by rosterctl and the console. */
+import { encodeUtf8 } from '../byte-text.ts';
+import { groupBy } from '../grouping.ts';
+import { isInternalRecord } from '../records/system-keys.ts';
+import { OVERRIDES_PREFIX } from '../services/override.ts';
+import {
+  areClose,
+  byRevision,
+  createEvent,
+  isUserEvent,
+  type TimelineChange,
+  type TimelineEvent,
+  toKeyText,
+} from './event.ts';
+import { listInstanceEvents } from './instance-events.ts';
+import { listOverrideEvents } from './override-events.ts';
+import { listReleaseEvents } from './release-events.ts';
+import { listReportEvents } from './report-events.ts';
+
+/** An automated client's writes to the same keys are one event, unless it pauses for longer than this. */
+const REPEAT_GAP_MS = 60_000;
+
+/** `roots` are the layout prefixes, with trailing slashes. Returns the oldest event first. */
+export function buildTimeline(history: readonly TimelineChange[], roots: readonly string[]): TimelineEvent[] {
+  const changes = history.toSorted((a, b) => a.revision - b.revision || (a.key < b.key ? -1 : 1));
+  const transactions = groupBy(changes, ({ revision }) => revision).values();
+  const actions = [...transactions].flatMap((transaction) => listActions(transaction, roots));
+  const instances = listInstanceEvents(changes, roots, actions);
+  const expiries = groupBy(
+    instances.filter(({ kind }) => kind === 'instance-expired'),
+    ({ nodes }) => nodes?.[0],
+  );
+  // The expiry of a node's instances already says that the node was lost.
+  const reports = listReportEvents(changes).filter(
+    ({ kind, nodes, change }) =>
+      kind !== 'node-unreachable' || !expiries.get(nodes?.[0])?.some((expiry) => areClose(expiry.change, change)),
+  );
+  return [...foldRepeats(actions), ...instances, ...reports].sort(byRevision);
+}
+
+function listActions(transaction: readonly TimelineChange[], roots: readonly string[]): TimelineEvent[] {
+  // Agents also write other layouts, which only repeat what the instance events say.
+  let writes = transaction.filter(
+    ({ key, author }) =>
+      !isInternalRecord(key) && ![OVERRIDES_PREFIX, ...roots].some((root) => key.startsWith(root)) && !author.automated,
+  );
+  const releases = listReleaseEvents(transaction).map((event) => {
+    if (event.release === undefined) return event;
+    const isOwn = ({ key }: TimelineChange): boolean => key.startsWith(encodeUtf8(event.subject ?? ''));
+    const keys = writes.filter(isOwn).map(({ key }) => toKeyText(key));
+    writes = writes.filter((write) => !isOwn(write));
+    return { ...event, keys };
+  });
+  const edits = [...listOverrideEvents(transaction), ...listKeyEvents(writes)];
+  // A node's drain also covers the instances that have no override, and its undo needs the checks of a drain.
+  const isSingleWrite = transaction.length === 1 && edits.length === 1 && !edits[0]?.kind.startsWith('node-');
+  return [...releases, ...edits.map((event) => ({ ...event, isSingleWrite }))];
+}
+
+function listKeyEvents(writes: readonly TimelineChange[]): TimelineEvent[] {
+  const [first] = writes;
+  if (first === undefined) return [];
+  const isDeletion = writes.every(({ type }) => type === 'delete');
+  const kind = isDeletion ? 'keys-deleted' : writes.every(({ created }) => created) ? 'keys-created' : 'keys-changed';
+  return [createEvent(kind, first, { keys: writes.map(({ key }) => toKeyText(key)) })];
+}
+
+function foldRepeats(actions: readonly TimelineEvent[]): TimelineEvent[] {
+  const folded: TimelineEvent[] = [];
+  let runs = new Map<string, { at: number; last: TimelineChange }>();
+  for (const event of actions) {
+    const { kind, keys = [], change } = event;
+    if (kind !== 'keys-changed' || isUserEvent(event) || change.author.reason !== '') {
+      // Without times, any other action ends the runs, so that a later write is not shown before that action.
+      if (change.author.time === undefined) runs = new Map();
+      folded.push(event);
+      continue;
+    }
+    const name = keys.join('\n');
+    const run = runs.get(name);
+    if (run === undefined || !areClose(run.last, change, REPEAT_GAP_MS)) {
+      runs.set(name, { at: folded.push(event) - 1, last: change });
+      continue;
+    }
+    const first = folded[run.at] ?? event;
+    folded[run.at] = { ...first, repeats: (first.repeats ?? 1) + 1, isSingleWrite: false };
+    run.last = change;
+  }
+  return folded;
+}
