@@ -1,11 +1,8 @@
 /** Drains, resumes or reweights instances, and waits until the change has taken effect. */
 
-import { del, put } from '../../../client/kv/txn.ts';
 import { shell } from '../../../core/util/shell-words.ts';
-import type { RequestOp } from '../../../core/wire/messages.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { isOutOfService, isUsable } from '../../../model/services/catalog.ts';
-import { addServiceDrain } from '../../../model/services/drain-record.ts';
 import { formatAddressKey } from '../../../model/services/hold-marker.ts';
 import {
   formatEndpoint,
@@ -13,7 +10,18 @@ import {
   type InstanceName,
   parseWeightAttribute,
 } from '../../../model/services/instance.ts';
-import { formatNodeDrainKey, NODE_DRAIN_RECORD } from '../../../model/services/node-drain.ts';
+import {
+  CONTAINER_DRAIN_EDIT,
+  createNodeDrainEdit,
+  createNodeResumeEdit,
+  DRAIN_EDIT,
+  type Edit,
+  MAINTENANCE_EDIT,
+  type OverrideResult,
+  RESUME_EDIT,
+  staysOutOfService,
+  type TargetInstance,
+} from '../../../model/services/override-plan.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { waitForOpenRequests } from './open-requests.ts';
@@ -30,7 +38,7 @@ import {
   summarizeFiles,
 } from './rendered-files.ts';
 import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
-import { type Edit, type OverrideResult, type TargetInstance, writeOverrides } from './write-overrides.ts';
+import { writeOverrides } from './write-overrides.ts';
 
 /** Above this many services, a single watch on all services is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
@@ -44,8 +52,6 @@ export interface ChangeFlags extends RemainingFlags {
 
 export interface OverrideChange {
   readonly edit: Edit;
-  /** Changes the node's own drain in the same transaction. */
-  readonly nodeWrite?: RequestOp;
   /** Throws if the command could not do what its name says. Called only if nothing was changed. */
   readonly rejectUnchanged?: (written: readonly OverrideResult[]) => void;
   readonly stopsTraffic?: boolean;
@@ -62,9 +68,6 @@ export interface OverrideChange {
 
 export const AGENT_MAINTENANCE_HINT = 'end it on that node, for example with "consul maint -disable [-service ID]"';
 
-const staysOutOfService = ({ after, drainedNode }: OverrideResult): boolean =>
-  after.state !== undefined || drainedNode !== undefined;
-
 export function createDrainedNodeError(node: string): CommandError {
   const error = new CommandError(`cannot resume: node ${quote(node)} is drained`);
   error.hint = `run: ${shell`rosterctl node resume ${[node]}`}`;
@@ -72,7 +75,7 @@ export function createDrainedNodeError(node: string): CommandError {
 }
 
 export const DRAIN_CHANGE: OverrideChange = {
-  edit: { update: (before) => addServiceDrain(before, undefined) },
+  edit: DRAIN_EDIT,
   stopsTraffic: true,
   // Being unhealthy is not enough, because a template that fails open still lists unhealthy instances.
   isApplied: isOutOfService,
@@ -81,30 +84,18 @@ export const DRAIN_CHANGE: OverrideChange = {
   describe: (ids) => `Draining ${ids}.`,
 };
 
-/** Like {@link DRAIN_CHANGE}, but the drain of a container ends when another container takes its instance ID. */
-export const CONTAINER_DRAIN_CHANGE: OverrideChange = {
-  ...DRAIN_CHANGE,
-  edit: { update: (before, { instance }) => addServiceDrain(before, instance?.container ?? before.container) },
-};
+export const CONTAINER_DRAIN_CHANGE: OverrideChange = { ...DRAIN_CHANGE, edit: CONTAINER_DRAIN_EDIT };
 
 export const MAINTENANCE_CHANGE: OverrideChange = {
-  edit: { update: ({ node }) => ({ isMaintenance: true, node }) },
+  edit: MAINTENANCE_EDIT,
   stopsTraffic: true,
   isApplied: isOutOfService,
   affects: () => true,
   describe: (ids) => `Started maintenance of ${ids}.`,
 };
 
-/** Undoes the first of these that applies: `service drain`, `service maintenance`, a drain of a node that is no
- * longer drained itself. */
 export const RESUME_CHANGE: OverrideChange = {
-  edit: {
-    isResume: true,
-    update: (before, { drainedNodes }) => {
-      if (before.isServiceDrain) return { ...before, isServiceDrain: false, container: undefined };
-      return before.isMaintenance || drainedNodes !== undefined ? { node: before.node } : {};
-    },
-  },
+  edit: RESUME_EDIT,
   isApplied: (instance) => !isOutOfService(instance),
   affects: (written) => written.before.state !== undefined && !staysOutOfService(written),
   remainsOutOfService: staysOutOfService,
@@ -116,17 +107,14 @@ export const RESUME_CHANGE: OverrideChange = {
   timeoutHint: `; if the maintenance was started through the agent's API, ${AGENT_MAINTENANCE_HINT}`,
 };
 
-/** The instances get overrides too, because readers need those to end holds, and agents of 0.5.0 to drain. */
 export const createNodeDrainChange = (node: string): OverrideChange => ({
   ...DRAIN_CHANGE,
-  edit: { update: (before) => ({ ...before, node }) },
-  nodeWrite: put(formatNodeDrainKey(node), Buffer.from(NODE_DRAIN_RECORD)),
+  edit: createNodeDrainEdit(node),
 });
 
 export const createNodeResumeChange = (node: string): OverrideChange => ({
   ...RESUME_CHANGE,
-  edit: { isResume: true, update: (before) => ({ ...before, node: undefined }) },
-  nodeWrite: del(formatNodeDrainKey(node)),
+  edit: createNodeResumeEdit(node),
   // An instance that started during the drain has no override.
   affects: (written) => !staysOutOfService(written),
 });
@@ -149,7 +137,7 @@ export async function applyChange(
   flags: ChangeFlags,
 ): Promise<void> {
   const guard = change.stopsTraffic ? () => checkRemaining(context, targets, flags) : undefined;
-  const written = await writeOverrides(context, targets, change.edit, { guard, nodeWrite: change.nodeWrite });
+  const written = await writeOverrides(context, targets, change.edit, guard);
   if (!written.some(({ isChanged }) => isChanged)) change.rejectUnchanged?.(written);
   const affected = written.filter(change.affects);
   // Instances that were already in maintenance may still appear in a rendered file.

@@ -1,8 +1,7 @@
 /** The `node list`, `node drain` and `node resume` commands. */
 
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
-import { groupBy } from '../../../model/grouping.ts';
-import { parseObjectOrEmpty } from '../../../model/json.ts';
+import { findUnlistedServices, selectNodeResume } from '../../../model/fleet/node-targets.ts';
 import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { type Column, printColumns, printText } from '../../output/columns.ts';
@@ -18,7 +17,7 @@ import { createNotFoundError, formatNameList, formatQuantity, isJson, quote } fr
 import { type FleetView, type PrefixFlags, readFleet, resolveLayoutRoots } from './read-fleet.ts';
 import { selectOnNode } from './select.ts';
 import { describeUnreachable, measureUnreachableSeconds } from './unreachable.ts';
-import { type TargetInstance, writeOverrides } from './write-overrides.ts';
+import { writeOverrides } from './write-overrides.ts';
 
 export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
   const json = isJson(context);
@@ -139,50 +138,24 @@ export async function drainInstances(context: Context, name: string, flags: Chan
   if (!flags.force) rejectMissed('drain', '; nothing was changed, and --force drains the node regardless');
   const change = createNodeDrainChange(name);
   if (instances.length > 0) await applyChange(context, instances, change, flags);
-  else await writeOverrides(context, [], change.edit, change);
+  else await writeOverrides(context, [], change.edit);
   rejectMissed('confirm the drain of');
   if (instances.length === 0) printNodeOutcome(context, `Drained node ${name}, which has no instances.`);
-}
-
-/** Returns the services for which the node's running agents report more instances than the view contains. */
-function findUnlistedServices({ nodes, services }: FleetView, name: string): string[] {
-  const processes = nodes.find((node) => node.name === name)?.processes ?? [];
-  const reported = processes.flatMap(({ state, services }) => (state === 'alive' ? Object.entries(services) : []));
-  return [...groupBy(reported, ([service]) => service)].flatMap(([service, counts]) => {
-    const { instances = [] } = services.find((each) => each.name === service) ?? {};
-    // A drained instance with a custom ID and no document has no known node, so assume that it is on this node.
-    const listed = instances.filter(({ node, override }) =>
-      node === undefined ? override.state !== undefined : node === name,
-    );
-    return listed.length < counts.reduce((sum, [, number]) => sum + number, 0) ? service : [];
-  });
 }
 
 export async function resumeInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
   isJson(context);
   const { view, instances } = await readNodeInstances(context, name, flags);
-  // Drain records also cover instances whose node cannot be determined from any other key.
-  const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): TargetInstance[] => {
-    const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
-    return parseObjectOrEmpty(text).node === name ? [{ name: service, id, node: name }] : [];
-  });
-  // A Kubernetes node can also be drained as part of its cluster, or under its qualified name.
-  const findOtherDrain = ({ drainedNodes }: TargetInstance) => drainedNodes?.find((each) => each !== name);
-  const drained = instances.filter(
-    ({ override, state, drainedNodes }) => override.state !== undefined || (drainedNodes && state === 'draining'),
-  );
-  const targets = new Map([...recorded.flat(), ...drained].map((target) => [`${target.name}/${target.id}`, target]));
-  const resumed = [...targets.values()].filter((target) => findOtherDrain(target) === undefined);
-  const otherDrain = instances.map(findOtherDrain).find(Boolean);
+  const records = await readRecords(context, DRAINS_PREFIX, (key, text) => ({ key, text }));
+  const { targets: resumed, otherDrain } = selectNodeResume(name, instances, records);
   const isDrained = view.nodes.some((node) => node.name === name && node.isDrained);
   if (otherDrain !== undefined) {
     if (!isDrained && resumed.length === 0) throw createDrainedNodeError(otherDrain);
     context.warn(`Warning: the instances on ${quote(otherDrain)} stay drained until you resume it`);
   }
   const change = createNodeResumeChange(name);
-  const released = resumed.map(({ name, id, node }) => ({ name, id, node }));
-  if (released.length > 0) return applyChange(context, released, change, flags);
+  if (resumed.length > 0) return applyChange(context, resumed, change, flags);
   if (instances.length === 0) findNode(view, name);
-  if (isDrained) await writeOverrides(context, [], change.edit, change);
+  if (isDrained) await writeOverrides(context, [], change.edit);
   printNodeOutcome(context, isDrained ? `Resumed node ${name}.` : `Node ${name} is not drained.`);
 }

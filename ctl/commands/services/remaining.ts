@@ -1,20 +1,18 @@
 /** Guards against removing the last serving instance of a service or route, or more instances than `--min-remaining` allows. */
-import { prefixRange } from '../../../client/kv/key.ts';
-import { absent, unchanged, unchangedSince } from '../../../client/kv/txn.ts';
-import type { Compare } from '../../../core/wire/messages.ts';
+import { listRemainingHealthy, removesLastServing } from '../../../model/fleet/capacity.ts';
 import {
-  findSurvivor,
-  listAbandonedRoutes,
-  listRemainingHealthy,
-  removesLastServing,
-} from '../../../model/fleet/capacity.ts';
+  groupRemovals,
+  listEmptiedRoutes,
+  listEmptiedServices,
+  listGuardConditions,
+  listSurvivors,
+} from '../../../model/fleet/drain-guard.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
-import { groupBy } from '../../../model/grouping.ts';
-import { formatRouteKey, parseDeclaredRoutes } from '../../../model/routes/route.ts';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import type { InstanceName } from '../../../model/services/instance.ts';
-import { NODE_DRAINS_PREFIX } from '../../../model/services/node-drain.ts';
+import { listConditionServices } from '../../../model/services/override-plan.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import type { RevisionCondition } from '../../../model/store.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { formatNameList, formatQuantity, quote } from './format.ts';
 import {
@@ -26,7 +24,6 @@ import {
   wasRead,
 } from './read-fleet.ts';
 import { readTraffic } from './read-traffic.ts';
-import { listConditionServices } from './write-overrides.ts';
 
 export interface RemainingFlags extends PrefixFlags {
   readonly minRemaining?: number;
@@ -49,7 +46,7 @@ export async function checkRemaining(
   context: Context,
   targets: readonly InstanceName[],
   { prefix, minRemaining = 0, force }: RemainingFlags,
-): Promise<Compare[]> {
+): Promise<RevisionCondition[]> {
   if (targets.length === 0 || (force && minRemaining === 0)) return [];
   const services = listConditionServices(targets);
   const scope: FleetReadScope = {
@@ -62,54 +59,35 @@ export async function checkRemaining(
   };
   const result = await readSources(context, scope);
   const view = buildView(result, scope);
-  const instancesByService = new Map(view.services.map(({ name, instances }) => [name, instances]));
-  const changes = [...groupBy(targets, ({ name }) => name)].map(([name, removed]) => ({
-    name,
-    removed,
-    instances: instancesByService.get(name) ?? [],
-  }));
-  const counted = changes.flatMap(({ name, instances, removed }) => {
-    if (minRemaining === 0) return findSurvivor(instances, removed) ?? [];
-    const remaining = listRemainingHealthy(instances, removed);
-    checkMinRemaining(view, name, remaining.length, minRemaining);
-    return remaining.slice(0, minRemaining);
-  });
-  const emptied = changes.filter(({ instances, removed }) => removesLastServing(instances, removed));
-  if (emptied.length > 0)
-    throw createLastInstanceError(
-      'service',
-      emptied.map(({ name }) => name),
-    );
+  const removals = groupRemovals(view.services, targets);
+  const counted =
+    minRemaining === 0
+      ? listSurvivors(removals)
+      : removals.flatMap(({ name, instances, removed }) => {
+          const remaining = listRemainingHealthy(instances, removed);
+          checkMinRemaining(view, name, remaining.length, minRemaining);
+          return remaining.slice(0, minRemaining);
+        });
+  const emptied = listEmptiedServices(removals);
+  if (emptied.length > 0) throw createLastInstanceError('service', emptied);
   const abandoned: string[] = [];
-  for (const { name, instances, removed } of force ? [] : changes)
-    abandoned.push(...(await omitUnserved(context, name, listAbandonedRoutes(instances, removed))));
+  for (const removal of force ? [] : removals) {
+    if (listEmptiedRoutes(removal, []).length === 0) continue;
+    const { verdicts } = await readTraffic(context, removal.name);
+    abandoned.push(
+      ...listEmptiedRoutes(
+        removal,
+        verdicts.flatMap(({ routes }) => routes),
+      ),
+    );
+  }
   if (abandoned.length > 0) throw createLastInstanceError('route', abandoned);
-  const pairs = new Map(
-    view.records.flatMap((record) => (record.kind === 'instance' ? [[record.key, record.pair]] : [])),
-  );
-  const overridePrefixes = services?.map((name) => `${OVERRIDES_PREFIX}${name}/`) ?? [OVERRIDES_PREFIX];
-  // A condition needs read permission on its keys.
-  return [
-    ...[...overridePrefixes, NODE_DRAINS_PREFIX]
-      .filter((each) => wasRead(view, each))
-      .map((each) => unchangedSince(prefixRange(each), result.revision)),
-    ...counted.flatMap(({ name, id, keys, state }) => [
-      ...keys.map((key) => unchanged(pairs.get(key)!, pairs.get(key)!.mod_revision)),
-      ...(state === 'up' && wasRead(view, `${FAILURES_PREFIX}${name}/`)
-        ? [absent(`${FAILURES_PREFIX}${name}/${id}`)]
-        : []),
-    ]),
-  ];
-}
-
-/** A route that the load balancers give to another service, or to none, loses nothing. */
-async function omitUnserved(context: Context, service: string, routes: readonly string[]): Promise<string[]> {
-  if (routes.length === 0) return [];
-  const verdicts = (await readTraffic(context, service)).verdicts.flatMap((record) => record.routes);
-  const byRoute = groupBy(verdicts, ({ route }) => parseDeclaredRoutes([route]).routes.map(formatRouteKey).join());
-  return routes.filter(
-    (route) => !byRoute.get(route)?.every(({ state }) => state === 'conflict' || state === 'rejected'),
-  );
+  const modRevisions = new Map(view.records.map(({ key, pair }) => [key, pair.mod_revision]));
+  return listGuardConditions(targets, counted, {
+    revision: result.revision,
+    wasRead: (each) => wasRead(view, each),
+    findModRevision: (key) => modRevisions.get(key)!,
+  });
 }
 
 function checkMinRemaining(view: FleetView, name: string, remaining: number, minRemaining: number): void {

@@ -1,10 +1,10 @@
 /** Selects a command's target instances by ID, container, `--node` or `--all`. */
 import { shell } from '../../../core/util/shell-words.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
+import { selectNodeInstances } from '../../../model/fleet/node-targets.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { parseObjectOrEmpty } from '../../../model/json.ts';
 import { DRAINS_PREFIX, ENDED_DRAIN_RECORD } from '../../../model/services/drain-record.ts';
-import { listNodeNames } from '../../../model/services/node-drain.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { readRecords } from '../../queries/read-records.ts';
 import { checkNames, createNotFoundError, formatNameList, quote } from './format.ts';
@@ -110,14 +110,9 @@ async function selectInView(
 
 /** `name` is a node, a Kubernetes cluster, or `<cluster>/<node>`. */
 export function selectOnNode(instances: readonly InstanceStatus[], name: string): InstanceStatus[] {
-  const selected = instances.filter(({ node, cluster }) => listNodeNames(node, cluster).includes(name));
-  const qualified = new Set(
-    selected.flatMap(({ node, cluster }) => (cluster && node === name ? `${cluster}/${node}` : [])),
-  );
-  if (qualified.size < 2) return selected;
-  throw new CommandError(
-    `several clusters have a node ${quote(name)}; specify one of ${formatNameList([...qualified])}`,
-  );
+  const { instances: selected, alternatives } = selectNodeInstances(instances, name);
+  if (alternatives.length === 0) return selected;
+  throw new CommandError(`several clusters have a node ${quote(name)}; specify one of ${formatNameList(alternatives)}`);
 }
 
 /** `word` is an instance ID, or a container's name or ID. */
