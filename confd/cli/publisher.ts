@@ -165,12 +165,13 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
    */
   #addFailureTime(template: PublishedTemplate, previous: PublishedTemplate | undefined): PublishedTemplate {
     if (template.state !== 'failed') return template;
-    const failedAt = previous?.failedAt ?? new Date().toISOString();
+    // A failure at another step is a new one, with its own cause. The file may even have been written in between.
+    if (previous?.failedAt === undefined || getFailedStep(previous) !== getFailedStep(template))
+      return { ...template, failedAt: new Date().toISOString() };
+    const { failedAt } = previous;
     const { steadyMs = PERSISTENT_FAILURE_MS } = this.#options;
-    if (previous?.failedAt === undefined || Date.now() - Date.parse(failedAt) < steadyMs) {
-      return { ...template, failedAt };
-    }
-    const isSame = previous.renderedAt === template.renderedAt && getFailedStep(previous) === getFailedStep(template);
+    if (Date.now() - Date.parse(failedAt) < steadyMs) return { ...template, failedAt };
+    const isSame = previous.renderedAt === template.renderedAt;
     const { error, checkedAt } = isSame ? previous : template;
     return { ...template, failedAt, error, checkedAt, nextRetry: undefined };
   }

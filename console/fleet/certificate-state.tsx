@@ -6,6 +6,7 @@ import { Icon, type Shape } from '../components/icon.tsx';
 import { escapeInvisible } from '../store/bytes.ts';
 import { formatDayAndTime } from '../text/relative-time.ts';
 import { formatList, language, t } from '../text/text.ts';
+import { toSentence } from './certificates.ts';
 
 const BADGES: Readonly<Record<CertificateState, readonly [Shape, color: string, label: () => string]>> = {
   expired: ['fail', 'bad', () => t('Certificate expired')],
@@ -46,7 +47,7 @@ function formatExpiry(ms: number): string {
 
 export function CertificateReasons({ status: { details, retryAtMs } }: { status: CertificateStatus }): JSX.Element {
   const lines = details.flatMap(({ state, text, nodes }) => {
-    if (nodes.length === 0) return text ?? [];
+    if (nodes.length === 0) return text === undefined ? [] : toSentence(text);
     const place = t('{status} on {hosts}', { status: getCertificateLabel(state), hosts: formatList(nodes) });
     return text === undefined ? place : `${place}: ${text}`;
   });

@@ -48,7 +48,8 @@ export function ProblemBanner({ problem, others = [], note = '', isOpen, childre
   const cause = findCauseLazily(problem);
   const undo = cause?.canUndo === true ? cause.change : undefined;
   const sentence = problem.sentence.toSpliced(-1, 0, ...(cause?.clause ?? []));
-  const linkLabel = kind === 'store' ? t('View cluster') : t('View {name}', { name: subject });
+  const name = link[0] === 'files' ? subject.slice(subject.lastIndexOf('/') + 1) : subject;
+  const linkLabel = kind === 'store' ? t('View cluster') : t('View {name}', { name });
   return (
     <section class="lede" aria-label={t('Status')}>
       <h1>

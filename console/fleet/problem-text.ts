@@ -73,8 +73,9 @@ export const extendHeadline = (headline: Headline, tail: Phrase): Headline => ({
 
 const withPeriod = (sentence: Phrase): Phrase => [...sentence, { text: t('.'), marked: false }];
 
+/** Causes are reported as clauses. One that starts with a hostname or a path keeps its case. */
 export const toSentence = (text: string): string =>
-  text.charAt(0).toUpperCase() + text.slice(1).replace(/\.?$/, t('.'));
+  text.replace(/^[a-z](?=[a-z]*:? )/, (letter) => letter.toUpperCase()).replace(/\.?$/, t('.'));
 
 /** Maximum number of nodes named in a sentence. */
 const NODES_MAX = 3;

@@ -22,6 +22,7 @@ export function describeFileFailure({ refused, program }: Pick<RenderedFile, 're
   if (refused === undefined) return '';
   const reason = summarizeError(refused.message);
   if (refused.step === 'reload') return t('Reload failed: {reason}.', { reason });
+  if (refused.step === 'write') return t('Writing the file failed: {reason}.', { reason });
   if (refused.step !== 'check') return t('Rendering failed: {reason}.', { reason });
   return program === undefined
     ? t('Validation failed: {reason}.', { reason })
@@ -30,6 +31,8 @@ export function describeFileFailure({ refused, program }: Pick<RenderedFile, 're
 
 /** Matches error lines in the output of nginx, HAProxy and similar tools. */
 const ERROR_LINE = /\b(?:alert|emerg|crit|fatal|error)\b/i;
+/** Matches error lines in the output of scripts, which often starts with a progress message. */
+const FAILURE_LINE = /\b(?:fail(?:ed|ure)?|cannot|can't|denied|refused|invalid|not found|no such)\b/i;
 /** Matches an error line's prefix: program name, log level and PID. */
 const PREAMBLE = /^(?:[\w-]+: )?\[\w+\]\s*(?:\(\d+\)\s*:\s*)?(?:config\s*:\s*)?/;
 /** Matches the file location, which is stripped because the file has a temporary name during the check. */
@@ -40,7 +43,12 @@ const SUMMARY_LENGTH_MAX = 160;
 export function summarizeError(message: string): string {
   const output = message.replace(/^[\s\S]*?\bexit status \d+(?:: |$)/, '') || message;
   const lines = output.split('\n').filter((line) => line.trim() !== '');
-  const line = (lines.find((each) => ERROR_LINE.test(each)) ?? lines[0] ?? '')
+  const line = (
+    lines.find((each) => ERROR_LINE.test(each)) ??
+    lines.find((each) => FAILURE_LINE.test(each)) ??
+    lines.at(-1) ??
+    ''
+  )
     .replace(PREAMBLE, '')
     .replace(FILE_LOCATION, (_, n: string) => `${t('line {n}', { n })}: `)
     .trim()

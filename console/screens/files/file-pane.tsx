@@ -121,25 +121,23 @@ function Content({ file, report }: ContentProps): JSX.Element {
       </p>
     );
   }
-  const lines = output.split('\n').length - (output.endsWith('\n') ? 1 : 0);
+  const [text, isTruncated] =
+    onDisk === 'differs' && current !== undefined ? [current, report.currentTruncated] : [output, outputTruncated];
+  const isOnDisk = onDisk === 'same' || text !== output;
+  const lines = text.split('\n').length - (text.endsWith('\n') ? 1 : 0);
   return (
     <>
       {onDisk === 'differs' && current !== undefined ? <PendingChanges current={current} output={output} /> : null}
       <section class="part">
         <h2>
-          {t('Content')}{' '}
+          {isOnDisk ? t('Content') : t('Rendered content, not on disk')}{' '}
           <small>
-            {outputTruncated === true
+            {isTruncated === true
               ? t('first {lines}', { lines: pluralize(lines, '{n} line', '{n} lines') })
               : pluralize(lines, '{n} line', '{n} lines')}
           </small>
         </h2>
-        <Editor
-          text={output}
-          format={detectFormat(fromText(file.path), fromText(output))}
-          label={t('Content')}
-          readOnly
-        />
+        <Editor text={text} format={detectFormat(fromText(file.path), fromText(text))} label={t('Content')} readOnly />
       </section>
     </>
   );

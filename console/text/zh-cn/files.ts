@@ -1,5 +1,7 @@
 /** The screen Files. */
 export const files: Readonly<Record<string, string>> = {
+  'Writing the file failed: {reason}.': '写入文件失败：{reason}。',
+  'Rendered content, not on disk': '渲染内容，未写入磁盘',
   Files: '文件',
   File: '文件',
   '{files} on {hosts}': '{hosts}上的 {files}',
