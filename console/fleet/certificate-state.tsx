@@ -6,7 +6,7 @@ import { Icon, type Shape } from '../components/icon.tsx';
 import { escapeInvisible } from '../store/bytes.ts';
 import { formatDayAndTime } from '../text/relative-time.ts';
 import { formatList, language, t } from '../text/text.ts';
-import { toSentence } from './certificates.ts';
+import { toSentence } from './problem-text.ts';
 
 const BADGES: Readonly<Record<CertificateState, readonly [Shape, color: string, label: () => string]>> = {
   expired: ['fail', 'bad', () => t('Certificate expired')],

@@ -39,7 +39,7 @@ interface WireAuthor {
   readonly token?: string;
 }
 
-interface WireChange {
+export interface WireChange {
   readonly type?: string;
   readonly key: string;
   readonly revision: string;
@@ -67,7 +67,7 @@ export const userChanges = computed(() =>
   allChanges.value.filter(({ byProgram }) => !byProgram).slice(0, RETAINED_MAX),
 );
 
-export const isRelease = (key: Bytes): boolean => key.startsWith(RELEASES_PREFIX);
+const isRelease = (key: Bytes): boolean => key.startsWith(RELEASES_PREFIX);
 
 /** Publishing writes several records in addition to the keys. Only the new release is of interest to users. */
 const isBookkeeping = (key: Bytes, isNew: boolean): boolean =>

@@ -1,9 +1,8 @@
 /** Pauses updates while the pointer is over a list, so that rows do not shift under it. */
 import { useState } from 'preact/hooks';
-import type { RecordedChange } from './changes.ts';
 
-export interface PausedChanges {
-  readonly visible: readonly RecordedChange[];
+export interface PausedChanges<T> {
+  readonly visible: readonly T[];
   /** Number of newer changes not yet shown. */
   readonly newerCount: number;
   readonly showNewer: () => void;
@@ -12,7 +11,7 @@ export interface PausedChanges {
 }
 
 /** `all` is sorted newest first. */
-export function usePausedChanges(all: readonly RecordedChange[]): PausedChanges {
+export function usePausedChanges<T extends { readonly revision: number }>(all: readonly T[]): PausedChanges<T> {
   const latest = all[0]?.revision ?? 0;
   /** The latest revision to show, or undefined if not paused. */
   const [pausedAt, setPausedAt] = useState<number>();

@@ -1,6 +1,7 @@
 /** Simplified Chinese translations, keyed by English text. test/console/text.test.ts checks for missing entries. */
 import { certificates } from './zh-cn/certificates.ts';
 import { credentials } from './zh-cn/credentials.ts';
+import { events } from './zh-cn/events.ts';
 import { files } from './zh-cn/files.ts';
 import { fleet } from './zh-cn/fleet.ts';
 import { frame } from './zh-cn/frame.ts';
@@ -19,6 +20,7 @@ export const words: Readonly<Record<string, string>> = {
   ...overview,
   ...services,
   ...nodes,
+  ...events,
   ...credentials,
   ...files,
   ...certificates,

@@ -112,13 +112,13 @@ reload_cmd = "true"\nconfirm_reload = "status"\n`,
     await expectRendered('ok', /server/);
     await client.put('/lb/timeout', 'timeout 30');
     await activity('lb/timeout').getByText('Reloaded lb.conf on lb-1').waitFor();
-    expect(await activity('').count()).toBe(1);
+    expect(await activity('root').count()).toBe(1);
     firstWrite = (await readReport())!.writtenAt!;
   });
 
   it('blames the change that broke a file, not an earlier change that rendered successfully', async () => {
     await client.put('/_roster/overrides/web/web-1', '{"state":"maintenance"}');
-    await activity('web web-1').getByText('Failed to update lb.conf on lb-1').waitFor();
+    await activity('Started maintenance of web/web-1').getByText('Failed to update lb.conf on lb-1').waitFor();
     await activity('lb/timeout').getByText('Reloaded lb.conf on lb-1').waitFor();
     await open('files');
     await page.getByText('root changed web-1').waitFor();
@@ -134,7 +134,7 @@ reload_cmd = "true"\nconfirm_reload = "status"\n`,
     await client.delete('/_roster/overrides/web/web-1');
     await expectRendered('failed', /server/);
     await rm(join(directory, 'blocked'));
-    await activity('Override removed').getByText('Reloaded lb.conf on lb-1').waitFor();
+    await activity('Resumed web/web-1').getByText('Reloaded lb.conf on lb-1').waitFor();
     expect(await activity('lb/retries').textContent()).not.toContain('lb.conf');
   });
 
@@ -150,14 +150,14 @@ reload_cmd = "true"\nconfirm_reload = "status"\n`,
 
   it('reports a recovery only when the instance is healthy, not when its agent restarts', async () => {
     await open('services/geo');
-    await page.getByText('1 instance became unhealthy').waitFor();
+    await page.getByText(/^geo\/geo-1 .*became unhealthy$/).waitFor();
     await agent.kill('SIGTERM');
     agent = startAgent();
-    await expect.poll(() => page.getByText('1 instance became unhealthy').count()).toBe(2);
-    await page.getByText('1 unhealthy instance stopped reporting').waitFor();
+    await expect.poll(() => page.getByText(/^geo\/geo-1 .*became unhealthy$/).count()).toBe(2);
+    await page.getByText(/^geo\/geo-1 .*deregistered$/).waitFor();
     expect(await page.getByText('recovered').count()).toBe(0);
     await writeFile(join(directory, 'ready'), '');
-    await page.getByText('1 instance recovered').waitFor();
+    await page.getByText(/^geo\/geo-1 .*recovered$/).waitFor();
   });
 
   it('blames the drain that broke a file whose template calls service', async () => {
@@ -171,8 +171,8 @@ reload_cmd = "true"\nconfirm_reload = "status"\n`,
       .toBe('ok');
     await open('overview');
     await client.put(GEO_OVERRIDE, '{"state":"draining"}');
-    await activity('geo geo-1').getByText('Failed to update geo.conf on lb-1').waitFor();
+    await activity('Drained geo/geo-1').getByText('Failed to update geo.conf on lb-1').waitFor();
     await client.delete(GEO_OVERRIDE);
-    await activity('geo geo-1').getByText('Updated geo.conf on lb-1').waitFor();
+    await activity('Resumed geo/geo-1').getByText('Updated geo.conf on lb-1').waitFor();
   });
 });

@@ -98,6 +98,18 @@ describe('outlier services', () => {
     expect(describeOutliers()).toEqual([]);
   });
 
+  it('tell a drain from a maintenance, and two instances on one node apart', () => {
+    register(
+      ...typicalServices,
+      service('mixed', 2, { state: 'draining' }, { state: 'maintenance' }),
+      service('shared', 3, { weight: 5, node: 'vm' }, { node: 'vm' }),
+    );
+    expect(describeOutliers(new Map())).toEqual([
+      'mixed: 1 of 2 drained, 1 in maintenance',
+      'shared: Weight 5 on h1:shared:80, 10 elsewhere',
+    ]);
+  });
+
   it("use a drained instance's configured weight rather than 0", () => {
     const attrs = { weight: '10' };
     register(...typicalServices, service('y', 2, { state: 'draining', weight: 0, attrs }, { attrs }));

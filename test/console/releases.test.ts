@@ -288,7 +288,7 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
   it('lists a pause in recent activity as a pause, not as a release', async () => {
     expect(await rosterctl(['--endpoints', store.endpoint, 'config', 'pause', PREFIX])).toMatchObject({ code: 0 });
     await open('');
-    await page.getByRole('link', { name: 'paused the rollouts of web' }).click();
+    await page.getByRole('link', { name: `Paused the rollouts of ${PREFIX}` }).click();
     await waitForTitle(/^Release 14 is stable/);
   });
 

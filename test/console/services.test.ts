@@ -149,7 +149,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await dialogButton('Save').click();
     await button('Edit weight on host-7, currently 3').waitFor();
     expect(JSON.parse(await get('/catalog/shop/host-7:shop:80'))).toMatchObject({ weight: 3 });
-    await page.getByText('Set weight on host-7 to 3').waitFor();
+    await page.getByText('Set the weight of shop/host-7:shop:80 to 3').waitFor();
     await page.getByText('“slow disk”').waitFor();
     await region('Services').getByText('Weight 3 on host-7, 5 elsewhere').waitFor();
   });
@@ -160,6 +160,7 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     await row.getByRole('button', { name: 'Drain…' }).focus();
     await page.keyboard.press('Enter');
     await page.getByLabel('Reason').fill('new disk');
+    await expect.poll(() => dialogButton('Drain').isEnabled()).toBe(true);
     await page.keyboard.press('Enter');
     await row.getByText('Drained').waitFor();
     await region('Services')
@@ -211,7 +212,11 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
       .poll(table)
       .toMatch(/host-8.*Unchecked.*unknown field "reason".*host-9.*Invalid.*ip must be an IP address/);
     await open('overview');
-    await page.getByText('Invalid override: unknown field "reason"').waitFor();
+    await page
+      .getByRole('listitem')
+      .filter({ hasText: 'Wrote an invalid override' })
+      .getByText('unknown field "reason"')
+      .waitFor();
     for (const key of Object.keys(records)) await fetch(url(key), { method: 'DELETE' });
   });
 

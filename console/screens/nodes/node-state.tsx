@@ -15,7 +15,7 @@ export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
   const { name, state, isDrained, stale, holds, hadInstances } = node;
   const since = findUnreachableSince(node);
   const details = [
-    ...(isDrained ? [t('Drained until you run rosterctl node resume {name}.', { name: shell`${[name]}` })] : []),
+    ...(isDrained ? [t('Its instances receive no new traffic until you resume the node.')] : []),
     ...(since === undefined ? [] : [t('Since {time} or earlier.', { time: formatPastTime(since) })]),
     ...(hadInstances === 0 ? [] : [pluralize(hadInstances, 'It had {n} instance.', 'It had {n} instances.')]),
     ...(state === 'unreachable'
@@ -39,14 +39,16 @@ export function NodeState({ node }: { node: NodeStatus }): JSX.Element {
   );
 }
 
-function Badge({ node: { state, stale } }: { node: NodeStatus }): JSX.Element {
-  if (state === 'unknown' && stale.length === 0) return <span class="state">{t('Unknown')}</span>;
+function Badge({ node: { state, stale, isDrained } }: { node: NodeStatus }): JSX.Element {
+  if (state === 'unknown' && stale.length === 0 && !isDrained) return <span class="state">{t('Unknown')}</span>;
   const [shape, color, text] =
     state === 'unreachable'
       ? (['fail', 'bad', t('Unreachable')] as const)
       : stale.length > 0
         ? (['behind', 'warn', t('Stale')] as const)
-        : (['check', 'good', t('Alive')] as const);
+        : isDrained
+          ? (['drain', 'warn', t('Drained')] as const)
+          : (['check', 'good', t('Alive')] as const);
   return (
     <span class={`state ${color}`}>
       <Icon shape={shape} />

@@ -7,6 +7,7 @@ import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { isLoading } from '../../fleet/coverage.ts';
+import { quorum } from '../../fleet/members.ts';
 import { watchFleet } from '../../fleet/problems.ts';
 import { nodeRecords } from '../../fleet/records.ts';
 import { nodes } from '../../fleet/services.ts';
@@ -15,6 +16,7 @@ import { toLossyText } from '../../store/bytes.ts';
 import { isRoot } from '../../store/permissions.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
 import { FailedEnrollments, HostCredentials } from './enrollment.tsx';
+import { mayDrainNodes, NodeDialog, type NodeRequest } from './node-dialog.tsx';
 import { NodeState } from './node-state.tsx';
 import './nodes.css';
 
@@ -29,6 +31,8 @@ export function Screen(): JSX.Element {
   const chosen = toLossyText(route.value.selected ?? '');
   const [query, setQuery] = useState(chosen);
   useEffect(() => setQuery(chosen), [chosen]);
+  const [request, setRequest] = useState<NodeRequest>();
+  const onAsk = mayDrainNodes() ? setRequest : undefined;
   const all = isLoading.value ? undefined : nodes.value;
   const matches = useMemo(() => createMatcher(query), [query]);
   return (
@@ -46,7 +50,8 @@ export function Screen(): JSX.Element {
       </div>
       <ReadError />
       {isRoot() ? <FailedEnrollments matches={matches} /> : null}
-      {all === undefined ? <p class="part soft">{t('Loading…')}</p> : <NodeTable all={all} matches={matches} />}
+      {all === undefined ? <p class="part soft">{t('Loading…')}</p> : <NodeTable {...{ all, matches, onAsk }} />}
+      {request === undefined ? null : <NodeDialog {...request} onClose={() => setRequest(undefined)} />}
       {isRoot() ? (
         <HostCredentials matches={matches} />
       ) : (
@@ -76,9 +81,10 @@ function ReadError(): JSX.Element | null {
 interface NodeTableProps {
   readonly all: readonly NodeStatus[];
   readonly matches: (text: string) => boolean;
+  readonly onAsk: ((request: NodeRequest) => void) | undefined;
 }
 
-function NodeTable({ all: nodes, matches }: NodeTableProps): JSX.Element | null {
+function NodeTable({ all: nodes, matches, onAsk }: NodeTableProps): JSX.Element | null {
   const found = useMemo(
     () =>
       nodes
@@ -104,6 +110,11 @@ function NodeTable({ all: nodes, matches }: NodeTableProps): JSX.Element | null 
               <th>{t('Version')}</th>
               <th class="n">{t('Instances')}</th>
               <th>{t('Status')}</th>
+              {onAsk === undefined ? null : (
+                <th>
+                  <span class="vh">{t('Actions')}</span>
+                </th>
+              )}
             </tr>
           </thead>
           <IncrementalList
@@ -113,7 +124,7 @@ function NodeTable({ all: nodes, matches }: NodeTableProps): JSX.Element | null 
             renderChunk={(piece, start) => (
               <tbody key={start}>
                 {piece.map((node) => (
-                  <Row key={node.name} node={node} />
+                  <Row key={node.name} node={node} onAsk={onAsk} />
                 ))}
               </tbody>
             )}
@@ -135,8 +146,8 @@ function summarize(all: readonly NodeStatus[]): string {
   ].join(t(', '));
 }
 
-function Row({ node }: { node: NodeStatus }): JSX.Element {
-  const { name, runs, versions, instances } = node;
+function Row({ node, onAsk }: { node: NodeStatus } & Pick<NodeTableProps, 'onAsk'>): JSX.Element {
+  const { name, runs, versions, instances, isDrained } = node;
   const label = pluralize(instances, '{n} instance', '{n} instances');
   return (
     <tr>
@@ -147,7 +158,7 @@ function Row({ node }: { node: NodeStatus }): JSX.Element {
       <td class="version">{versions.join(t(', '))}</td>
       <td class="n count">
         {instances > 0 ? (
-          <a href={buildHref('services', undefined, { find: name })} aria-label={label} data-label={label}>
+          <a href={buildHref('services', undefined, { node: name })} aria-label={label} data-label={label}>
             <span>{formatNumber(instances)}</span>
           </a>
         ) : runs.includes('agent') ? (
@@ -157,6 +168,20 @@ function Row({ node }: { node: NodeStatus }): JSX.Element {
       <td class="status">
         <NodeState node={node} />
       </td>
+      {onAsk === undefined ? null : (
+        <td class="n">
+          {isDrained || instances > 0 || runs.includes('agent') ? (
+            <button
+              type="button"
+              class="btn small"
+              disabled={quorum.value?.accepts === false}
+              onClick={() => onAsk({ name, action: isDrained ? 'resume' : 'drain' })}
+            >
+              {isDrained ? t('Resume…') : t('Drain…')}
+            </button>
+          ) : null}
+        </td>
+      )}
     </tr>
   );
 }

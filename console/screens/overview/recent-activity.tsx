@@ -1,39 +1,47 @@
 /**
- * Recent changes by users, with their propagation to rendered files and an undo action. Automated changes have a
- * separate page.
+ * The fleet's timeline, newest first, with each change's propagation to rendered files and an undo action. Routine
+ * events, such as registrations, are hidden until the user asks for them.
  */
 import type { JSX } from 'preact';
-import { InvalidRecord } from '../../../model/invalid-record.ts';
-import { PAUSE_NAME, RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
-import { parseNodeDrainKey } from '../../../model/services/node-drain.ts';
-import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
-import { KeyName } from '../../components/name.tsx';
+import { useState } from 'preact/hooks';
+import { identifyEvent, isProblemEvent, isUserEvent, type TimelineEvent } from '../../../model/events/event.ts';
+import { groupBy } from '../../../model/grouping.ts';
 import { findCause } from '../../fleet/causes.ts';
-import { changesState, isRelease, type RecordedChange, userChanges } from '../../fleet/changes.ts';
+import type { RecordedChange } from '../../fleet/changes.ts';
 import { type Difference, lookupDifference } from '../../fleet/differences.ts';
+import { EventAuthor, EventLink, listEventNotes, TimelineCoverage } from '../../fleet/event-parts.tsx';
+import { toRecordedChange } from '../../fleet/history-store.ts';
 import { openUndo } from '../../fleet/lazy-undo.tsx';
 import { quorum } from '../../fleet/members.ts';
 import { usePausedChanges } from '../../fleet/paused-changes.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
-import { formatAuthorName, problems } from '../../fleet/problems.ts';
+import { problems } from '../../fleet/problems.ts';
 import { describePropagation } from '../../fleet/propagation.ts';
+import { type LiveTimeline, useTimeline } from '../../fleet/timeline.ts';
 import { buildHref } from '../../routing/route.ts';
-import { type Bytes, escapeInvisible, fromText, toDisplayText } from '../../store/bytes.ts';
+import { fromText } from '../../store/bytes.ts';
 import { mayRead, mayWriteKey } from '../../store/permissions.ts';
 import { formatClockTime, formatTimeSpan } from '../../text/quantities.ts';
 import { language, pluralize, t } from '../../text/text.ts';
 import './recent-activity.css';
 
-const SHOWN_CHANGES_MAX = 20;
+const EVENTS_PER_PAGE = 20;
+
+/** Without its end, a problem would look as if it lasted. */
+const isRoutine = (event: TimelineEvent): boolean =>
+  !isUserEvent(event) && !isProblemEvent(event) && !/-(recovered|ended|reachable|aborted)$/.test(event.kind);
 
 export function RecentActivity(): JSX.Element {
-  const { visible, newerCount, showNewer, hoverHandlers } = usePausedChanges(userChanges.value);
-  const all = visible.slice(0, SHOWN_CHANGES_MAX);
-  const days = new Map<string, RecordedChange[]>();
-  for (const change of all) {
-    const day = formatDay(change.time);
-    days.set(day, [...(days.get(day) ?? []), change]);
-  }
+  const timeline = useTimeline();
+  const [showsRoutine, setShowsRoutine] = useState(false);
+  const [limit, setLimit] = useState(EVENTS_PER_PAGE);
+  const { visible, newerCount, showNewer, hoverHandlers } = usePausedChanges(
+    timeline.events
+      .filter((event) => showsRoutine || !isRoutine(event))
+      .map((event) => ({ event, revision: event.change.revision }))
+      .reverse(),
+  );
+  const shown = visible.slice(0, limit).map(({ event }) => event);
   return (
     <aside class="people" aria-labelledby="people" {...hoverHandlers}>
       <div class="top">
@@ -44,31 +52,52 @@ export function RecentActivity(): JSX.Element {
           </button>
         )}
       </div>
-      {all.length === 0 ? <p class="soft">{getEmptyMessage()}</p> : null}
-      {[...days].map(([day, changes]) => (
+      <label class="soft routine">
+        <input
+          type="checkbox"
+          checked={showsRoutine}
+          onChange={() => {
+            setShowsRoutine(!showsRoutine);
+            hoverHandlers.onMouseLeave();
+          }}
+        />{' '}
+        {t('Include routine events')}
+      </label>
+      {shown.length === 0 ? <p class="soft">{getEmptyMessage(timeline)}</p> : null}
+      {[...groupBy(shown, ({ change }) => formatDay(change.author.time))].map(([day, events]) => (
         <section key={day}>
           {day === '' ? null : <h3>{day}</h3>}
           <ul class="log">
-            {changes.map((change) => (
-              <Entry key={`${change.revision} ${change.key}`} change={change} isNewest={isNewest(change, all)} />
+            {events.map((event) => (
+              <Entry key={identifyEvent(event)} event={event} isNewest={isNewest(event, shown)} />
             ))}
           </ul>
         </section>
       ))}
-      <p class="more">
+      <div class="more">
+        {visible.length > limit ? (
+          <button type="button" class="link" onClick={() => setLimit(limit + 2 * EVENTS_PER_PAGE)}>
+            {t('Show older events')}
+          </button>
+        ) : null}
+        <TimelineCoverage timeline={timeline} />
         <a href={buildHref('overview', 'changes')}>{t('Show automated changes')}</a>
-      </p>
+      </div>
     </aside>
   );
 }
 
-const isNewest = (change: RecordedChange, all: readonly RecordedChange[]) =>
-  all.find(({ key }) => key === change.key) === change;
+/** Whether no later event in the list has written the event's key. */
+function isNewest(event: TimelineEvent, all: readonly TimelineEvent[]): boolean {
+  const { key, revision } = event.change;
+  return !all.some(
+    ({ change, keys = [] }) => change.revision > revision && (change.key === key || keys.map(fromText).includes(key)),
+  );
+}
 
-function getEmptyMessage(): string {
+function getEmptyMessage({ state }: LiveTimeline): string {
   if (quorum.value?.accepts === false) return t('Activity is unavailable until the cluster regains quorum.');
-  if (changesState.value === 'reading') return '';
-  if (changesState.value === 'failed') return t('Failed to load changes.');
+  if (state !== 'ready') return '';
   return mayRead('') ? t('No user activity yet.') : t('No user activity in the prefixes that you can read.');
 }
 
@@ -82,34 +111,37 @@ function formatDay(time = 0): string {
 }
 
 interface EntryProps {
-  readonly change: RecordedChange;
+  readonly event: TimelineEvent;
   readonly isNewest: boolean;
 }
 
-function Entry({ change, isNewest: canUndo }: EntryProps): JSX.Element {
-  const { author, time, reason, claimed } = change;
+function Entry({ event, isNewest }: EntryProps): JSX.Element {
+  const { kind, isSingleWrite = false } = event;
+  const change = toRecordedChange(event.change);
+  const { time } = change;
+  const isByUser = isUserEvent(event);
   // When a key changed several times, the files reflect only the latest change.
-  const propagation = canUndo ? describePropagation(change) : undefined;
+  const propagation = isByUser && isNewest ? describePropagation(change) : undefined;
   const resultingProblem = problems.value.find(
-    (problem) => problem.kind === 'service' && findCause(problem)?.change.revision === change.revision,
+    (problem) => isByUser && problem.kind === 'service' && findCause(problem)?.change.revision === change.revision,
   );
-  const person = formatAuthorName(author);
   return (
     <li>
       <time title={time === undefined ? undefined : formatPastTime(time)}>
         {time === undefined ? '' : formatClockTime(time)}
       </time>
-      <span class="what">
-        <b title={claimed ? t('{name} (unverified)', { name: author }) : author}>{person}</b>{' '}
-        <Subject change={change} />
+      <span class={isProblemEvent(event) ? 'what problem' : 'what'}>
+        <EventAuthor event={event} /> <EventLink event={event} />
       </span>
-      {canUndo && mayWriteKey(change.key) && !isRelease(change.key) ? (
+      {isByUser && isNewest && isSingleWrite && mayWriteKey(change.key) ? (
         <button type="button" class="link" onClick={() => openUndo(change)}>
           {t('Undo…')}
         </button>
       ) : null}
-      <ChangeSummary change={change} />
-      {reason === '' ? null : <p>{t('“{reason}”', { reason })}</p>}
+      {kind === 'keys-changed' && isSingleWrite ? <ChangeSummary change={change} /> : null}
+      {listEventNotes(event).map((note) => (
+        <p key={note}>{note}</p>
+      ))}
       {propagation === undefined ? null : (
         <p class={propagation.state === 'go' ? 'way' : propagation.state === 'bad' ? 'bad' : ''}>{propagation.text}</p>
       )}
@@ -125,43 +157,9 @@ function Entry({ change, isNewest: canUndo }: EntryProps): JSX.Element {
   );
 }
 
-const OVERRIDES_ROOT = fromText(OVERRIDES_PREFIX);
-
-/** Links to the subject of a change: the instance that an operator overrode, a release, or the key. */
-function Subject({ change: { key, type, revision } }: { change: RecordedChange }): JSX.Element {
-  if (isRelease(key)) {
-    const end = key.lastIndexOf('/') + 1;
-    const prefix = key.slice(RELEASES_PREFIX.length, end);
-    const release = key.slice(end);
-    const isPause = release === PAUSE_NAME;
-    const name = toDisplayText(prefix.split('/').at(-2) ?? '');
-    return (
-      <a href={buildHref('releases', prefix, isPause ? undefined : { release })} title={toDisplayText(prefix)}>
-        {isPause
-          ? t('paused the rollouts of {name}', { name })
-          : t('published release {n} of {name}', { n: release, name })}
-      </a>
-    );
-  }
-  const node = parseNodeDrainKey(key);
-  if (node !== undefined) return <a href={buildHref('nodes')}>{escapeInvisible(node)}</a>;
-  const [service = '', ...id] = key.startsWith(OVERRIDES_ROOT) ? key.slice(OVERRIDES_ROOT.length).split('/') : [];
-  const to: string =
-    service === ''
-      ? buildHref('keys', key, type === 'delete' ? { rev: revision } : undefined)
-      : buildHref('services', service);
-  const name: Bytes = service === '' ? key.split('/').slice(-2).join('/') : `${service} ${id.join('/')}`;
-  return (
-    <a href={to} title={toDisplayText(key)}>
-      <KeyName name={name} />
-    </a>
-  );
-}
-
 function ChangeSummary({ change }: { change: RecordedChange }): JSX.Element | null {
-  const difference = isRelease(change.key) ? undefined : lookupDifference(change);
+  const difference = lookupDifference(change);
   if (difference === undefined) return null;
-  if (change.key.startsWith(OVERRIDES_ROOT)) return <p>{describeOverride(difference)}</p>;
   if (difference.kind !== 'setting') return <p>{describeDifference(difference)}</p>;
   const { name, before, after } = difference;
   return (
@@ -175,7 +173,7 @@ function ChangeSummary({ change }: { change: RecordedChange }): JSX.Element | nu
   );
 }
 
-export function describeDifference(difference: Difference): string {
+function describeDifference(difference: Difference): string {
   if (difference.kind === 'lines') return pluralize(difference.lines, '{n} line', '{n} lines');
   const texts = {
     new: t('Created'),
@@ -184,11 +182,4 @@ export function describeDifference(difference: Difference): string {
     bytes: t('Binary value changed'),
   };
   return difference.kind === 'setting' ? difference.after : texts[difference.kind];
-}
-
-function describeOverride({ override }: Difference): string {
-  if (override === undefined) return t('Override removed');
-  if (override instanceof InvalidRecord) return t('Invalid override: {reason}', { reason: override.reason });
-  if (override.state === undefined) return t('Override updated');
-  return override.state === 'draining' ? t('Drained') : t('In maintenance');
 }

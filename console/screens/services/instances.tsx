@@ -15,7 +15,8 @@ import { summarizeCheck } from './check-summary.ts';
 import { InstanceFinding } from './findings.tsx';
 import { buildTimeline, type HealthTimeline } from './health-timeline.ts';
 import { getInstanceVersion } from './outliers.ts';
-import { getInstanceLabel, type OverrideRequest } from './override-dialog.tsx';
+import { getInstanceLabel } from './instance-label.ts';
+import type { OverrideRequest } from './override-dialog.tsx';
 import type { ServiceHistory } from './service-history.ts';
 import { StateBadge } from './state-badge.tsx';
 
@@ -82,6 +83,7 @@ export function Instances({ instances, history, onAsk, isOff }: InstancesProps):
           <tbody key={start}>
             {some.map((instance) => (
               <Row
+                label={getInstanceLabel(instance, instances)}
                 key={instance.id}
                 {...{ instance, has, now, at, onAsk, isOff }}
                 isWeightOutlier={findWeight(instance) !== weight}
@@ -112,6 +114,7 @@ function listDetails({ checks, errors, heldBy, isOverridePending }: FleetInstanc
 
 interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly instance: FleetInstance;
+  readonly label: string;
   readonly has: Readonly<Record<'zone' | 'release' | 'weight', boolean>>;
   readonly now: number;
   /** Position of the last user change on the timeline, from 0 to 1. */
@@ -120,7 +123,7 @@ interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly course: HealthTimeline;
 }
 
-function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: RowProps): JSX.Element {
+function Row({ instance, label: name, has, now, at, isWeightOutlier, course, onAsk, isOff }: RowProps): JSX.Element {
   const { id, keys, zone, tags, state, checks } = instance;
   const weight = findWeight(instance);
   const isOut = state === 'draining' || state === 'maintenance' || instance.isOverridePending;
@@ -140,7 +143,7 @@ function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: 
     <>
       <tr>
         <td class="machine">
-          <b>{getInstanceLabel(instance)}</b>
+          <b>{instance.node ?? instance.address ?? id}</b>
           <small class="mono">{id}</small>
         </td>
         {has.zone ? (
@@ -170,7 +173,9 @@ function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: 
         {has.release ? <td class="release">{getInstanceVersion(instance)}</td> : null}
         {has.weight ? (
           <td class="n weight" data-label={t('Weight')}>
-            {weight === undefined ? null : <Weight {...{ instance, weight, isWeightOutlier, onAsk, isOff }} />}
+            {weight === undefined ? null : (
+              <Weight label={name} {...{ instance, weight, isWeightOutlier, onAsk, isOff }} />
+            )}
           </td>
         ) : null}
         <td class="st">
@@ -209,18 +214,19 @@ function Row({ instance, has, now, at, isWeightOutlier, course, onAsk, isOff }: 
 
 interface WeightProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly instance: FleetInstance;
+  readonly label: string;
   readonly weight: number;
   readonly isWeightOutlier: boolean;
 }
 
-function Weight({ instance, weight, isWeightOutlier, onAsk, isOff }: WeightProps): JSX.Element {
+function Weight({ instance, label, weight, isWeightOutlier, onAsk, isOff }: WeightProps): JSX.Element {
   const look = isWeightOutlier ? 'weigh odd' : 'weigh';
   if (onAsk === undefined || isOff) return <span class={look}>{formatNumber(weight)}</span>;
   return (
     <button
       type="button"
       class={look}
-      aria-label={t('Edit weight on {place}, currently {weight}', { place: getInstanceLabel(instance), weight })}
+      aria-label={t('Edit weight on {place}, currently {weight}', { place: label, weight })}
       onClick={() => onAsk({ kind: 'weight', instances: [instance] })}
     >
       {formatNumber(weight)} <Icon shape="edit" />

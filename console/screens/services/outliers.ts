@@ -21,6 +21,7 @@ import { summarizeFindings } from '../../fleet/traffic-problems.ts';
 import type { ChangeAuthor } from '../../store/author.ts';
 import { t } from '../../text/text.ts';
 import { summarizeFailures } from './check-summary.ts';
+import { getInstanceLabel } from './instance-label.ts';
 
 /** In display order. */
 const KINDS = [
@@ -238,9 +239,14 @@ function describeFailingInstances({ instances, total }: FleetService, isDown: bo
 function describeOutOfService({ name, instances }: FleetService, authors: ReadonlyMap<string, ChangeAuthor>): Phrase {
   const out = instances.filter(({ state }) => state === 'draining' || state === 'maintenance');
   const values = { n: out.length, all: instances.length };
-  const start = out.every(({ state }) => state === 'maintenance')
-    ? buildPhrase(t('{n} of {all} in maintenance'), values)
-    : buildPhrase(t('{n} of {all} drained'), values);
+  const paused = out.filter(({ state }) => state === 'maintenance').length;
+  if (paused > 0 && paused < out.length)
+    return buildPhrase(t('{n} of {all} drained, {paused} in maintenance'), {
+      ...values,
+      n: out.length - paused,
+      paused,
+    });
+  const start = buildPhrase(paused > 0 ? t('{n} of {all} in maintenance') : t('{n} of {all} drained'), values);
   const by = out.flatMap(({ id }) => authors.get(`${name}/${id}`) ?? [])[0];
   if (by === undefined) return start;
   const who = { who: formatAuthorName(by.name), time: formatPastTime(by.time.getTime()) };
@@ -253,7 +259,7 @@ function describeWeights({ instances }: FleetService): Phrase {
   const [small, large] = groups;
   const [only] = small!.instances;
   if (groups.length === 2 && small!.instances.length === 1 && only!.node !== undefined) {
-    const values = { host: only!.node, one: small!.value, other: large!.value };
+    const values = { host: getInstanceLabel(only!, instances), one: small!.value, other: large!.value };
     return buildPhrase(t('Weight {one} on {host}, {other} elsewhere'), values);
   }
   return describeGroups(groups, instances.length, [

@@ -1,18 +1,21 @@
 /** Dialog for draining, resuming, or reweighting instances. Prompts for a reason, which is recorded in the history. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { shell } from '../../../core/util/shell-words.ts';
-import { findSurvivor, listAbandonedRoutes, removesLastServing } from '../../../model/fleet/capacity.ts';
-import { OVERRIDE_WEIGHT_MAX, type Override, type OverrideState } from '../../../model/services/override.ts';
-import { Confirm } from '../../components/confirm.tsx';
-import type { FleetInstance } from '../../fleet/services.ts';
+import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
 import {
-  applyOverrideSteps,
-  formatOverrideCommands,
-  planDrainRecord,
-  planOverride,
-} from '../../store/override-steps.ts';
+  CONTAINER_DRAIN_EDIT,
+  DRAIN_EDIT,
+  type Edit,
+  MAINTENANCE_EDIT,
+  RESUME_EDIT,
+} from '../../../model/services/override-plan.ts';
+import { OVERRIDE_WEIGHT_MAX, type OverrideState } from '../../../model/services/override.ts';
+import { DrainDialog, type DrainReview } from '../../fleet/drain-dialog.tsx';
+import { type DrainSnapshot, planDrain } from '../../fleet/drain-review.ts';
+import type { FleetInstance } from '../../fleet/services.ts';
+import { type Commands, formatDeleteCommands, formatSaveCommands } from '../../store/commands.ts';
 import { t } from '../../text/text.ts';
+import { getInstanceLabel } from './instance-label.ts';
 
 export interface OverrideRequest {
   readonly kind: 'stop' | 'use' | 'weight';
@@ -28,70 +31,31 @@ export interface OverrideDialogProps {
   readonly request: OverrideRequest;
   /** All instances of the service. */
   readonly instances: readonly FleetInstance[];
-  readonly onError: (error: unknown) => void;
   readonly onClose: () => void;
 }
 
-/** Returns the node name, falling back to the address and then the ID. */
-export const getInstanceLabel = ({ node, address, id }: FleetInstance): string => node ?? address ?? id;
-
-export function OverrideDialog({ name, request, instances: all, onError, onClose }: OverrideDialogProps): JSX.Element {
+export function OverrideDialog({ name, request, instances: all, onClose }: OverrideDialogProps): JSX.Element {
   const { kind, instances } = request;
   const [decision, setDecision] = useState(request.state ?? 'draining');
   const [weight, setWeight] = useState(String(instances[0]!.override.weight ?? instances[0]!.weight ?? 1));
-  const [reason, setReason] = useState('');
-  const buildOverride = (): Override => {
-    if (kind === 'weight') return { weight: weight.trim() === '' ? undefined : Number(weight) };
-    return { state: kind === 'use' ? undefined : decision };
-  };
-  const stopsTraffic = kind === 'stop' || buildOverride().weight === 0;
-  const isLast = stopsTraffic && removesLastServing(all, instances);
-  const abandoned = stopsTraffic && !isLast ? listAbandonedRoutes(all, instances) : [];
-  const causesOutage = isLast || abandoned.length > 0;
-  // Maintenance is a deliberate outage. For anything else, typing the name stands in for `--force`.
-  const isGuarded = stopsTraffic && buildOverride().state !== 'maintenance';
-  const drainedNode = instances.find(({ drainedNodes }) => drainedNodes)?.drainedNodes?.[0];
   // Like `service drain --all`, a drain of several instances outlasts their containers.
-  const container = instances.length === 1 ? instances[0]!.instance?.container : undefined;
-  const planSteps = () =>
-    instances.map(({ id }) => [
-      planOverride(`${name}/${id}`, buildOverride()),
-      ...planDrainRecord(`${name}/${id}`, buildOverride(), container),
-    ]);
-  const endsWithContainer = buildOverride().state === 'draining' && planSteps()[0]!.length > 1;
-  const run = async () => {
-    const survivor = isGuarded ? findSurvivor(all, instances) : undefined;
-    const relied = survivor && planOverride(`${name}/${survivor.id}`, {});
-    for (const steps of planSteps()) await applyOverrideSteps(steps, reason.trim(), relied);
+  const drain = instances.length === 1 ? CONTAINER_DRAIN_EDIT : DRAIN_EDIT;
+  const edits: Record<OverrideRequest['kind'], Edit> = {
+    stop: decision === 'draining' ? drain : MAINTENANCE_EDIT,
+    use: RESUME_EDIT,
+    weight: { weight: weight.trim() === '' ? undefined : Number(weight) },
   };
   return (
-    <Confirm
-      {...getDialogLabels(request, name, decision)}
-      harmless={kind !== 'stop' && !causesOutage}
-      {...(causesOutage && isGuarded && { typed: name })}
-      commands={() => {
-        const commands = planSteps()
-          .flat()
-          .map((step) => formatOverrideCommands(step, reason.trim()));
-        const join = (pick: 'rosterctl' | 'curl' | 'TypeScript') => commands.map((each) => each[pick]).join('\n');
-        return { rosterctl: join('rosterctl'), curl: join('curl'), TypeScript: join('TypeScript') };
-      }}
-      onConfirm={() => void run().then(() => onError(undefined), onError)}
+    <DrainDialog
+      {...getDialogLabels(request, name, getInstanceLabel(instances[0]!, all), decision)}
+      service={name}
+      isDestructive={kind === 'stop'}
+      focusesReason={kind !== 'weight'}
+      review={(snapshot) => reviewEdit(snapshot, name, instances, edits[kind])}
+      commands={formatCommands}
       onClose={onClose}
     >
       {kind === 'stop' ? <StopModePicker decision={decision} onChoose={setDecision} /> : null}
-      {endsWithContainer ? (
-        <p class="soft named">{t('The drain also ends when a new container replaces this one.')}</p>
-      ) : null}
-      {kind === 'use' ? (
-        <p class="soft named">
-          {drainedNode === undefined
-            ? t('A resumed instance receives traffic as soon as it is healthy.')
-            : t('The node stays drained until you run rosterctl node resume {name}.', {
-                name: shell`${[drainedNode]}`,
-              })}
-        </p>
-      ) : null}
       {kind === 'weight' ? (
         <label class="typed">
           {t('Weight (leave blank for the default)')}
@@ -106,27 +70,54 @@ export function OverrideDialog({ name, request, instances: all, onError, onClose
           />
         </label>
       ) : null}
-      {causesOutage ? (
-        <p class="warn named" role="alert">
-          {t('No healthy instance of {name} will remain in use.', { name: isLast ? name : abandoned.join(', ') })}
-        </p>
-      ) : null}
-      <label class="typed">
-        {t('Reason')}
-        <input
-          class="field"
-          value={reason}
-          maxLength={REASON_LENGTH_MAX}
-          autofocus={kind !== 'weight'}
-          onInput={(event) => setReason(event.currentTarget.value)}
-        />
-      </label>
-    </Confirm>
+    </DrainDialog>
   );
 }
 
-/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
-const REASON_LENGTH_MAX = 120;
+function reviewEdit(snapshot: DrainSnapshot, name: string, chosen: readonly FleetInstance[], edit: Edit): DrainReview {
+  const ids = new Set(chosen.map(({ id }) => id));
+  const targets = (snapshot.services.find((each) => each.name === name)?.instances ?? []).filter(({ id }) =>
+    ids.has(id),
+  );
+  const plan = planDrain(snapshot, targets, edit, 'weight' in edit ? edit.weight === 0 : !edit.isResume);
+  const { results, writes, outages } = plan;
+  if (targets.length === 0) return { ...plan, notes: [], rejection: t('The instance is no longer registered.') };
+  if (edit === RESUME_EDIT) {
+    const node = results.find(({ drainedNode }) => drainedNode !== undefined)?.drainedNode;
+    if (node !== undefined) {
+      const note = t('The instances on {name} stay drained until you resume it.', { name: node });
+      return { ...plan, notes: [note], rejection: writes.length === 0 ? note : undefined };
+    }
+    const note = results.some(({ after }) => after.state === 'maintenance')
+      ? t('This ends the drain. The maintenance continues until you resume again.')
+      : t('A resumed instance receives traffic as soon as it is healthy.');
+    return { ...plan, notes: [note] };
+  }
+  const endsWithContainer =
+    edit === CONTAINER_DRAIN_EDIT &&
+    writes.some(({ key, value }) => key.startsWith(DRAINS_PREFIX) && value?.includes('"container"'));
+  return {
+    ...plan,
+    notes: endsWithContainer ? [t('The drain also ends when a new container replaces this one.')] : [],
+    // Maintenance is a deliberate outage.
+    typed: outages.length > 0 && edit !== MAINTENANCE_EDIT ? name : undefined,
+  };
+}
+
+function formatCommands(
+  review: DrainReview | undefined,
+  reason: string,
+  snapshot: DrainSnapshot | undefined,
+): Commands {
+  const commands = (review?.writes ?? []).map(({ key, value }) => {
+    const modRevision = snapshot?.entries.get(key)?.modRevision ?? 0;
+    return value === undefined
+      ? formatDeleteCommands(key, modRevision, reason)
+      : formatSaveCommands(key, value, modRevision, reason);
+  });
+  const join = (pick: keyof Commands) => commands.map((each) => each[pick]).join('\n');
+  return { rosterctl: join('rosterctl'), curl: join('curl'), TypeScript: join('TypeScript') };
+}
 
 function StopModePicker({
   decision,
@@ -152,10 +143,10 @@ function StopModePicker({
 function getDialogLabels(
   { kind, instances }: OverrideRequest,
   name: string,
+  place: string,
   decision: OverrideState,
 ): { title: string; button: string } {
-  const [first] = instances;
-  const values = { name, place: getInstanceLabel(first!), n: instances.length };
+  const values = { name, place, n: instances.length };
   const isOne = instances.length === 1;
   if (kind === 'weight') return { title: t('Set the weight of {name} on {place}', values), button: t('Save') };
   if (kind === 'use') {

@@ -1,7 +1,7 @@
 /** The service list: outliers first, each with an explanation, followed by the remaining services in compact form. */
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
-import { useLayoutEffect, useMemo } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
 import { isUnchecked } from '../../../model/fleet/instance-status.ts';
 import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
@@ -23,10 +23,7 @@ const NAMES_PER_BATCH = 300;
 
 export function ServiceList({ chosen: selected }: { chosen: string | undefined }): JSX.Element {
   const all = services.value;
-  const linked = route.value.query.get('find');
-  useLayoutEffect(() => {
-    if (linked !== null) searchQuery.value = linked;
-  }, [linked]);
+  const node = route.value.query.get('node');
   return (
     <>
       <div class="top">
@@ -42,10 +39,10 @@ export function ServiceList({ chosen: selected }: { chosen: string | undefined }
           }}
         />
       </div>
-      {searchQuery.value.trim() === '' ? (
+      {node === null && searchQuery.value.trim() === '' ? (
         <GroupedServices all={all} selected={selected} />
       ) : (
-        <Results all={all} wanted={searchQuery.value} selected={selected} />
+        <Results all={all} wanted={searchQuery.value} node={node} selected={selected} />
       )}
     </>
   );
@@ -168,13 +165,14 @@ interface RowProps {
 }
 
 function Row({ service, isOpen, isFailing = false, children }: RowProps): JSX.Element {
+  const node = route.value.query.get('node');
   const { name } = service;
   const classes = [isOpen && 'on', isFailing && 'broken'].filter(Boolean).join(' ');
   return (
     <li class={classes || undefined}>
       <a
         class="clip"
-        href={buildHref('services', fromText(name))}
+        href={buildHref('services', fromText(name), node === null ? undefined : { node })}
         aria-current={isOpen ? 'true' : undefined}
         title={name}
       >
@@ -186,12 +184,21 @@ function Row({ service, isOpen, isFailing = false, children }: RowProps): JSX.El
   );
 }
 
-function Results({ all, selected, wanted: text }: ListProps & { wanted: string }): JSX.Element {
-  const found = useMemo(() => searchServices(all, text), [all, text]);
+function Results({
+  all,
+  selected,
+  wanted: text,
+  node,
+}: ListProps & { wanted: string; node: string | null }): JSX.Element {
+  const found = useMemo(() => selectNode(searchServices(all, text), node), [all, text, node]);
   return (
     <section class="part">
       <h2>
-        {t('Results')} <small>{t('{n} of {all}', { n: found.length, all: all.length })}</small>
+        {node === null ? t('Results') : t('On node {name}', { name: escapeInvisible(node) })}{' '}
+        <small>
+          {t('{n} of {all}', { n: found.length, all: all.length })}{' '}
+          {node === null ? null : <a href={buildHref('services', selected && fromText(selected))}>{t('Show all')}</a>}
+        </small>
       </h2>
       {found.length === 0 ? <p class="soft">{t('No matching services.')}</p> : null}
       <IncrementalList
@@ -209,6 +216,16 @@ function Results({ all, selected, wanted: text }: ListProps & { wanted: string }
       />
     </section>
   );
+}
+
+/** Keeps the instances on exactly that node, unlike a search for its name. */
+function selectNode(matches: readonly ServiceMatch[], node: string | null): readonly ServiceMatch[] {
+  if (node === null) return matches;
+  return matches.flatMap((match) => {
+    const candidates = match.instances.length > 0 ? match.instances : match.service.instances;
+    const instances = candidates.filter((instance) => instance.node === node);
+    return instances.length === 0 ? [] : { ...match, instances };
+  });
 }
 
 /** Shows the matching routes or instances, or the instance count if the service itself matched. */

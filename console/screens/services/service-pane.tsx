@@ -4,7 +4,6 @@ import { useState } from 'preact/hooks';
 import { isUnchecked } from '../../../model/fleet/instance-status.ts';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
 import { CopyAs } from '../../components/copy-as.tsx';
-import { WriteError } from '../../components/error-message.tsx';
 import { Icon } from '../../components/icon.tsx';
 import { coverageWarning, isHealthUnknown } from '../../fleet/coverage.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
@@ -33,7 +32,6 @@ const NO_KEYS: readonly string[] = [];
 
 export function ServicePane({ name, service }: { name: string; service: FleetService | undefined }): JSX.Element {
   const [request, setRequest] = useState<OverrideRequest>();
-  const [error, setError] = useState<unknown>();
   const keys = keysRead.value.get(name) ?? NO_KEYS;
   const past = useServiceHistory(name, service, keys);
   const instances = service?.instances ?? [];
@@ -46,7 +44,6 @@ export function ServicePane({ name, service }: { name: string; service: FleetSer
         {t('Services')}
       </a>
       <ServiceStatus name={name} service={service} onAsk={isOff ? undefined : onAsk} />
-      {error === undefined ? null : <WriteError what={t('Failed to update the instance.')} error={error} />}
       {instances.length === 0 ? null : (
         <section class="part">
           {isOff && onAsk !== undefined ? (
@@ -60,15 +57,10 @@ export function ServicePane({ name, service }: { name: string; service: FleetSer
         <UsedBy name={name} />
         <KeysUsed history={past} />
       </div>
-      <ServiceEvents name={name} past={past} />
+      <ServiceEvents key={name} name={name} />
       {service === undefined ? null : <ServiceAttributes service={service} />}
       {request === undefined ? null : (
-        <OverrideDialog
-          {...{ name, request: request }}
-          instances={instances}
-          onError={setError}
-          onClose={() => setRequest(undefined)}
-        />
+        <OverrideDialog {...{ name, request: request }} instances={instances} onClose={() => setRequest(undefined)} />
       )}
     </section>
   );

@@ -10,7 +10,6 @@ import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { route } from '../../routing/route.ts';
 import { toText } from '../../store/bytes.ts';
 import { watchOverrideAuthors } from '../../store/override-authors.ts';
-import { watchDrainRecords } from '../../store/override-steps.ts';
 import { t } from '../../text/text.ts';
 import { classifiedServices } from './outliers.ts';
 import { RouteList } from './route-list.tsx';
@@ -23,7 +22,6 @@ import './route-list.css';
 
 export function Screen(): JSX.Element {
   useEffect(watchOverrideAuthors, []);
-  useEffect(watchDrainRecords, []);
   useEffect(watchFleet, []);
   useEffect(watchTraffic, []);
   return route.value.query.get('view') === 'routes' ? <RouteList /> : <ServicePanes />;
@@ -62,11 +60,13 @@ function ServicePanes(): JSX.Element {
  */
 function useDefaultService(): string | undefined {
   const [first, setFirst] = useState<string>();
+  const node = route.value.query.get('node');
   const isReady = services.value.length > 0 && !isTrafficLoading.value;
   useEffect(() => {
     if (!isReady) return;
     const { unlike, alike } = classifiedServices.peek();
-    setFirst((unlike[0]?.service ?? alike[0])?.name);
+    const onNode = services.peek().find(({ instances }) => instances.some((instance) => instance.node === node));
+    setFirst((onNode ?? unlike[0]?.service ?? alike[0])?.name);
   }, [isReady]);
   return first;
 }
