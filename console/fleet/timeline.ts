@@ -1,5 +1,4 @@
 /** The live timeline of the fleet or of one service, as `rosterctl events` prints it. */
-import { effect } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import { computeFollowDelayMs, type Timeline, TimelineReader } from '../../model/events/reader.ts';
 import { revision } from '../store/live.ts';
@@ -61,13 +60,10 @@ function followTimeline(
       computeFollowDelayMs(performance.now() - startedMs),
     );
   };
-  const stopEffect = effect(() => {
-    void revision.value;
-    void update();
-  });
+  const unsubscribe = revision.subscribe(() => void update());
   return () => {
     isStopped = true;
     clearTimeout(timer);
-    stopEffect();
+    unsubscribe();
   };
 }

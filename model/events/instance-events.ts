@@ -106,7 +106,7 @@ function readFailure(name: InstanceName, change: TimelineChange): TimelineEvent 
   if (after === undefined)
     return record.held && !change.author.isExpiry ? createEvent('instance-recovered', change, fields) : undefined;
   const hadExited = before?.exited === true;
-  const [{ check = '', output = '' } = {}] = after.checks;
+  const { check, output } = after.checks[0] ?? { check: '', output: '' };
   if (after.exited) {
     if (hadExited && before?.since === after.since) return undefined;
     return createEvent('instance-crashed', change, { ...fields, detail: output || check });

@@ -222,7 +222,7 @@ export class TimelineReader {
   #omitFrom(
     { name }: TimelineSource,
     kept: readonly TimelineChange[],
-    { before, after, ...newest }: TimelineChange,
+    { before: _before, after: _after, ...newest }: TimelineChange,
   ): TimelineChange[] {
     if (newest.revision > (this.#omissions.get(name)?.newest.revision ?? 0))
       this.#omissions.set(name, { source: name, newest });

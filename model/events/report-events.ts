@@ -19,7 +19,9 @@ import {
 } from './event.ts';
 
 /** What a report says about one subject. An event is a change of `state`. */
-interface Condition extends EventFields {
+interface Condition extends Pick<EventFields, 'service' | 'detail'> {
+  readonly subject: string;
+  readonly nodes: readonly string[];
   readonly id: string;
   /** Empty if all is well. Undefined while it is undecided, which leaves the previous state in force. */
   readonly state: string | undefined;
@@ -48,9 +50,9 @@ function compareReports(change: TimelineChange, known: Map<string, ReadonlyMap<s
   const before = known.get(key) ?? index(change.before);
   const after = index(change.after);
   const events: TimelineEvent[] = [];
-  const add = (kind: EventKind | undefined, { id, state, problem, recovery, removal, ...fields }: Condition): void => {
-    if (kind !== undefined)
-      events.push(createEvent(kind, change, kind === problem ? fields : { ...fields, detail: '' }));
+  const add = (kind: EventKind | undefined, { problem, service, subject, nodes, detail }: Condition): void => {
+    const fields = { ...(service !== undefined && { service }), subject, nodes };
+    if (kind !== undefined) events.push(createEvent(kind, change, kind === problem ? { ...fields, detail } : fields));
   };
   for (const [id, condition] of after) {
     const previous = before.get(id)?.state ?? '';

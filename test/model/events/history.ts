@@ -54,7 +54,7 @@ export class MemoryHistory implements HistoryStore {
     if (!this.readable.some((prefix) => from.startsWith(prefix))) throw new Error(`permission denied on ${from}`);
     yield this.changes
       .filter(({ key, revision }) => from <= key && key < to && first <= revision && revision <= last)
-      .map(({ before, after, ...change }) => change)
+      .map(({ before: _before, after: _after, ...change }) => change)
       .reverse();
   }
 
