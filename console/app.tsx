@@ -4,7 +4,7 @@ import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { focusSearch, isHelpOpen, isTyping, openHelp, TopBar } from './bar.tsx';
 import { Lazy } from './components/lazy.tsx';
-import { changeToUndo, LazyUndo } from './fleet/lazy-undo.tsx';
+import { changeToUndo } from './fleet/lazy-undo.tsx';
 import { problemSummary } from './fleet/problem-summary.ts';
 import { focusOn, keepFocus } from './keep-focus.ts';
 import { buildHref, navigate, route } from './routing/route.ts';
@@ -16,6 +16,7 @@ import { lastSyncedAt, startLive, state } from './store/live.ts';
 import { loadSession, mayChange, offline, session } from './store/session.ts';
 import { getStoreName } from './store/store-name.ts';
 import { formatTime, t } from './text/text.ts';
+import { LazyUndo } from './writes/undo-host.tsx';
 
 const loadedScreens = signal<ReadonlyMap<string, ComponentType>>(new Map());
 

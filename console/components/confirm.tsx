@@ -13,14 +13,15 @@ export interface ConfirmProps {
   /** Text that the user must type to enable the button. */
   readonly typed?: string;
   /** The equivalent commands for the "Copy as" menu. */
-  readonly commands: () => Commands;
+  readonly commands?: () => Commands;
+  readonly languages?: readonly (keyof Commands)[] | undefined;
   readonly children?: ComponentChildren;
   readonly onConfirm: () => void;
   readonly onClose: () => void;
 }
 
 export function Confirm(props: ConfirmProps): JSX.Element {
-  const { title, button, harmless, typed, commands, children, onConfirm, onClose } = props;
+  const { title, button, harmless, typed, commands, languages, children, onConfirm, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [text, setText] = useState('');
   useEffect(() => dialog.current!.showModal(), []);
@@ -53,7 +54,7 @@ export function Confirm(props: ConfirmProps): JSX.Element {
           <button type="button" class="btn" onClick={() => dialog.current!.close()}>
             {t('Cancel')}
           </button>
-          <CopyAs commands={commands} />
+          {commands === undefined ? null : <CopyAs commands={commands} languages={languages} />}
         </div>
       </form>
     </dialog>

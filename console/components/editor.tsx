@@ -10,7 +10,7 @@ import { nginx } from '@codemirror/legacy-modes/mode/nginx';
 import { properties } from '@codemirror/legacy-modes/mode/properties';
 import { toml } from '@codemirror/legacy-modes/mode/toml';
 import { xml } from '@codemirror/legacy-modes/mode/xml';
-import { Annotation, Compartment, EditorState, type Extension } from '@codemirror/state';
+import { Annotation, Compartment, EditorState, type Extension, Transaction } from '@codemirror/state';
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import type { JSX, RefObject } from 'preact';
@@ -59,6 +59,8 @@ const theme = EditorView.theme({
 
 export interface EditorControl {
   focus(): void;
+  /** Reports any typing that is still being debounced. */
+  flush(): void;
 }
 
 export interface EditorProps {
@@ -66,6 +68,8 @@ export interface EditorProps {
   readonly format: string;
   readonly label: string;
   readonly readOnly: boolean;
+  /** Until there is a draft, changes are reported at once, so that the draft is based on the text that was edited. */
+  readonly hasDraft?: boolean;
   readonly notes?: Notes;
   readonly control?: RefObject<EditorControl | null>;
   readonly onChange?: (text: string) => void;
@@ -78,11 +82,20 @@ export function Editor(props: EditorProps): JSX.Element {
   const host = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView>(null);
   const settings = useRef(new Compartment());
+  /** Set while typing has not been reported yet. */
+  const timer = useRef<ReturnType<typeof setTimeout>>(undefined);
   const latest = useRef(props);
   latest.current = props;
   const { text, format, label, readOnly, notes } = props;
 
-  useImperativeHandle(props.control ?? null, () => ({ focus: () => view.current?.focus() }), []);
+  const flushChange = () => {
+    if (timer.current === undefined) return;
+    clearTimeout(timer.current);
+    timer.current = undefined;
+    latest.current.onChange?.(view.current!.state.doc.toString());
+  };
+
+  useImperativeHandle(props.control ?? null, () => ({ focus: () => view.current?.focus(), flush: flushChange }), []);
 
   const extensions = (): Extension => [
     LANGUAGES[format]?.() ?? [],
@@ -92,13 +105,6 @@ export function Editor(props: EditorProps): JSX.Element {
 
   useLayoutEffect(() => {
     const root = host.current!.shadowRoot ?? host.current!.attachShadow({ mode: 'open', delegatesFocus: true });
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const flushChange = () => {
-      if (timer === undefined) return;
-      clearTimeout(timer);
-      timer = undefined;
-      latest.current.onChange?.(editor.state.doc.toString());
-    };
     const createCommand = (handler: 'onSave' | 'onLeave') => () => {
       flushChange();
       latest.current[handler]?.();
@@ -129,9 +135,9 @@ export function Editor(props: EditorProps): JSX.Element {
           EditorView.updateListener.of((update) => {
             if (!update.docChanged || update.transactions.some((one) => one.annotation(ExternalChange) === true))
               return;
-            clearTimeout(timer);
-            timer = setTimeout(flushChange, DEBOUNCE_MS);
-            if (update.state.doc.length < DEBOUNCE_THRESHOLD) flushChange();
+            clearTimeout(timer.current);
+            timer.current = setTimeout(flushChange, DEBOUNCE_MS);
+            if (update.state.doc.length < DEBOUNCE_THRESHOLD || latest.current.hasDraft !== true) flushChange();
           }),
           EditorView.domEventHandlers({ blur: flushChange }),
         ],
@@ -155,10 +161,10 @@ export function Editor(props: EditorProps): JSX.Element {
   useLayoutEffect(() => {
     const editor = view.current!;
     const before = editor.state.doc.toString();
-    if (before === text) return;
+    if (before === text || timer.current !== undefined) return;
     editor.dispatch({
       changes: { from: 0, to: before.length, insert: text },
-      annotations: ExternalChange.of(true),
+      annotations: [ExternalChange.of(true), Transaction.addToHistory.of(false)],
     });
   }, [text]);
 

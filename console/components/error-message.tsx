@@ -10,7 +10,9 @@ export function ErrorMessage({ what: title, error }: { what: string; error: unkn
   return (
     <div class="wrong" role="alert">
       <b>{title}</b>
-      <code>{unreachable ? t('The server is unreachable.') : (error as Error).message}</code>
+      <code>
+        {unreachable ? t('The server is unreachable.') : (error as Error).message.replace(/^etcdserver: /, '')}
+      </code>
       {hint === undefined ? null : <p>{hint}</p>}
     </div>
   );

@@ -13,7 +13,7 @@ export interface FormDialogProps {
   readonly isDestructive?: boolean;
   /** The equivalent commands for the "Copy as" menu. */
   readonly commands: (form: FormData) => Commands;
-  readonly languages?: readonly (keyof Commands)[];
+  readonly languages?: readonly (keyof Commands)[] | undefined;
   /** Disables the submit button. */
   readonly waits?: boolean;
   readonly children?: ComponentChildren;

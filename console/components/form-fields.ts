@@ -1,3 +1,6 @@
+/** In characters, chosen so that a reason never exceeds the store's byte limit. */
+export const REASON_LENGTH_MAX = 170;
+
 /** Returns the value of a form field. */
 export function readField(form: HTMLFormElement, name: string): string {
   return (form.elements.namedItem(name) as HTMLInputElement).value;

@@ -43,7 +43,9 @@ export function Menu({ title, label, buttonClass, kind, current = false, childre
       if (isOpen) reposition();
     };
     const onClick = (event: Event) => {
-      if ((event.target as Element).closest('a, button') !== null) element.hidePopover();
+      const item = (event.target as Element).closest('a, button');
+      // A form inside the menu closes it after it has succeeded.
+      if (item !== null && !element.contains(item.closest('form'))) element.hidePopover();
     };
     element.addEventListener('toggle', onToggle);
     element.addEventListener('click', onClick);

@@ -6,6 +6,7 @@ import { jsonLanguage } from '@codemirror/lang-json';
 import { yamlLanguage } from '@codemirror/lang-yaml';
 import type { SyntaxNode } from '@lezer/common';
 import { parseToml, TomlDate } from '../../lib/formats/toml.ts';
+import { t } from '../text/text.ts';
 import type { ValueFormat } from './format.ts';
 
 /** Keyed by space-separated path, such as `paths /refund`. */
@@ -31,6 +32,16 @@ export function parseSettings(text: string, format: ValueFormat): Settings | und
   } catch {
     return undefined;
   }
+}
+
+/** Finds syntax errors only. Longer texts are not checked. */
+export function findYamlError(text: string): string | undefined {
+  if (text.length > TEXT_LENGTH_MAX) return undefined;
+  const cursor = yamlLanguage.parser.parse(text).cursor();
+  while (cursor.next()) {
+    if (cursor.type.isError) return t('syntax error on line {n}', { n: text.slice(0, cursor.from).split('\n').length });
+  }
+  return undefined;
 }
 
 const joinPath = (path: string, name: string) => (path === '' ? name : `${path} ${name}`);

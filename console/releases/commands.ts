@@ -8,6 +8,29 @@ export const ROSTERCTL_ONLY = ['rosterctl'] as const;
 export const buildPublishCommands = (prefix: Bytes, message: string): Commands =>
   buildConfigCommands('publish', prefix, ...formatMessageFlag(message));
 
+/** Publishes new values for keys under `prefix`; an undefined value deletes the key. */
+export function buildEditCommands(
+  prefix: Bytes,
+  edits: readonly { readonly key: Bytes; readonly value: Bytes | undefined }[],
+  message: string,
+  canary: string | undefined,
+): Commands {
+  const named = edits.map(({ key, value }) => ({ name: key.slice(prefix.length), value }));
+  const puts = named.filter(({ value }) => value !== undefined);
+  // NAME=VALUE would publish another key.
+  if (puts.some(({ name }) => name.includes('=')))
+    return { rosterctl: '# rosterctl config publish cannot set a name that contains "="', curl: '', TypeScript: '' };
+  return buildConfigCommands(
+    'publish',
+    prefix,
+    ...named.flatMap(({ name, value }) => (value === undefined ? ['--delete', quoteForShell(name)] : [])),
+    ...(canary === undefined ? [] : ['--canary', quoteForShell(fromText(canary))]),
+    ...formatMessageFlag(message),
+    ...(puts.some(({ name }) => name.startsWith('-')) ? ['--'] : []),
+    ...puts.map(({ name, value }) => quoteForShell(`${name}=${value}`)),
+  );
+}
+
 export const buildPromoteCommands = (prefix: Bytes, force: boolean): Commands =>
   buildConfigCommands('promote', prefix, ...formatForceFlag(force));
 

@@ -13,7 +13,8 @@ import {
 } from '../../model/releases/subscribers.ts';
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { subscribers } from '../fleet/records.ts';
-import { watchRollouts } from '../fleet/rollouts.ts';
+import { explainStops, type Stop } from '../fleet/rollout-text.ts';
+import { listRolloutsUnder, watchRollouts } from '../fleet/rollouts.ts';
 import { type Bytes, toText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import { PairMirror } from '../store/mirror.ts';
@@ -67,6 +68,9 @@ export function findConfiguration(key: Bytes): ReleasedState | undefined {
     .filter((state) => state.kind !== 'unreleased')
     .find(({ prefix }) => key.startsWith(prefix));
 }
+
+/** Why the rollouts of the groups that read `prefix` have stopped. */
+export const listStops = (prefix: Bytes): Stop[] => listRolloutsUnder(prefix).flatMap(explainStops);
 
 /** Parse cache. A renderer's report can include its output, so only changed reports are re-parsed. */
 const reportCache = new WeakMap<Pair, InstanceReport | undefined>();

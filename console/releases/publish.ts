@@ -4,7 +4,6 @@ import { extractSchemaPrefix } from '../../lib/formats/schema/rejection.ts';
 import { type CanarySelector, selectCanaries } from '../../model/releases/canary.ts';
 import {
   applyChanges,
-  type Edits,
   type Plan,
   type PlannedChange,
   planEdits,
@@ -34,21 +33,31 @@ import { findSubscribers } from './configurations.ts';
 import { preconditionFailed, rethrowForUser } from './errors.ts';
 import { formatKeys } from './format.ts';
 import { describeSchemaViolation } from './schema-check.ts';
+import { readPromotionWarnings } from './warnings.ts';
 
 export interface PublishProgress {
   readonly written: number;
   readonly total: number;
 }
 
-/** Publishes the current keys with `edits` applied; with a selector, as a canary. */
-export function publishEdits(
+/** Publishes the keys as they are. */
+export async function publishCurrentValues(configuration: Configuration, message: string): Promise<void> {
+  try {
+    await publishChanges(configuration, planEdits(configuration, new Map()).changes, message);
+  } catch (error) {
+    rethrowForUser(error);
+  }
+}
+
+/** Publishes the current keys with `changes` applied; with a selector, as a canary. */
+export function publishChanges(
   configuration: Configuration,
-  edits: Edits,
+  changes: readonly PlannedChange[],
   message: string,
   selector?: CanarySelector,
 ): Promise<void> {
   return submitPublication(message, async () => {
-    const { changes } = planEdits(configuration, edits);
+    if (message === '') throw preconditionFailed(t('A release requires a reason.'));
     await assertNotFailed(configuration, changes);
     const draft = { changes, message, by: getAuthor() };
     if (selector === undefined) {
@@ -94,13 +103,17 @@ function rethrowWithSchemaHint(error: unknown): never {
   throw new ResponseError(error.status, { error: error.message, hint });
 }
 
+/** `force` overwrites drift. */
 export function promoteCanary(
   configuration: Configuration,
   { number, record }: Release,
-  force: boolean,
+  { force, acceptsRejection }: { readonly force: boolean; readonly acceptsRejection: boolean },
 ): Promise<void> {
   return submitPublication(record.message, async () => {
     assertCanary(configuration, number);
+    const { finding, rejection } = await readPromotionWarnings(configuration);
+    const obstacle = finding ?? (acceptsRejection ? undefined : rejection);
+    if (obstacle !== undefined) throw preconditionFailed(obstacle);
     const changes = requireNoConflicts(configuration, planPromotion(configuration, record, { force }));
     const publication = await recordFailure(configuration, preparePromotion(configuration, record, changes));
     return validatePublication(configuration, changes, publication);

@@ -13,14 +13,14 @@ import { rethrowForUser } from './errors.ts';
 export const reader = new ReleaseReader(new ConsoleStore());
 
 /** Lists the readable part of a prefix instead of failing. */
-class ReadableStore extends ConsoleStore {
+export class ReadableConsoleStore extends ConsoleStore {
   override async *list(prefix: Bytes, options?: StoreListOptions): AsyncGenerator<readonly Pair[]> {
     for (const each of listReadablePrefixes(prefix)) yield* super.list(each, options);
   }
 }
 
 export const listReadableConfigurations = (): Promise<Bytes[]> =>
-  new ReleaseReader(new ReadableStore()).listConfigurations();
+  new ReleaseReader(new ReadableConsoleStore()).listConfigurations();
 
 export const loadConfiguration = (prefix: Bytes): Promise<Configuration> =>
   reader.readConfiguration(prefix).catch(rethrowForUser);

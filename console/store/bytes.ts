@@ -14,6 +14,13 @@ export function toUint8(bytes: Bytes): Uint8Array {
 /** Replaces invalid bytes, as agents and clients do when they read a record. */
 export const toLossyText = (bytes: Bytes): string => toText(bytes) ?? lossyDecoder.decode(toUint8(bytes));
 
+/** Returns at most `length` bytes, without cutting a UTF-8 character in two. */
+export function truncateBytes(bytes: Bytes, length: number): Bytes {
+  let end = length;
+  while (end > length - 3 && (bytes.charCodeAt(end) & 0xc0) === 0x80) end--;
+  return bytes.slice(0, Math.max(end, 0));
+}
+
 /** Characters that are invisible or that reorder the surrounding text. */
 const INVISIBLE_CHARACTERS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 

@@ -145,15 +145,6 @@ function formatReason(
   };
 }
 
-/** Commands that delete all keys under the prefix. */
-export function formatDeleteRangeCommands(prefix: Bytes): Commands {
-  return {
-    rosterctl: formatRosterctlCommand('del', '--prefix', formatArgs(prefix)),
-    curl: formatCurlCommand(prefix, '?prefix', '-X DELETE'),
-    TypeScript: `await client.delete(${toTypeScriptLiteral(prefix)}, { prefix: true });`,
-  };
-}
-
 function formatPrecondition(modRevision: number): string {
   return modRevision === 0 ? "'If-None-Match: *'" : `'If-Match: "${modRevision}"'`;
 }

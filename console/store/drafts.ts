@@ -4,20 +4,12 @@
  */
 import { signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
+import type { DraftOf } from './draft.ts';
 import type { Pair } from './keys.ts';
 import { session } from './session.ts';
 import { getLastUser, isSwitchingUser } from './user.ts';
 
-export interface EditorDraft {
-  readonly text: string;
-  readonly format: string;
-  /** The key-value pair that the draft is based on. Undefined if the key did not exist. */
-  readonly base: Pair | undefined;
-  /** The reason for the change. */
-  readonly why: string;
-  /** The lease of the earlier version that the draft restores. */
-  readonly lease?: string | undefined;
-}
+export type EditorDraft = DraftOf<Pair>;
 
 const PREFIX = 'roster-draft:';
 /** Debounce delay between the last keystroke and persisting a draft. */

@@ -1,9 +1,10 @@
 /** Implements the model's `Store` interface on top of the console API. */
-import { nestWrites } from '../../model/nested-writes.ts';
+import { nestWrites, splitIntoChunks } from '../../model/nested-writes.ts';
 import type {
   LookupResult,
   RevisionCondition,
   Store,
+  StoreEntry,
   StoreListOptions,
   StoreTransaction,
   Write,
@@ -17,6 +18,7 @@ import { buildDeleteOp } from './txn-parts.ts';
 
 /** Keys per request. */
 const PAGE_SIZE = 500;
+const LOOKUP_SIZE = 50;
 
 interface WireTxn {
   readonly header: { readonly revision: string };
@@ -50,7 +52,7 @@ export class ConsoleStore implements Store {
   }
 
   async commit({ conditions, writes }: StoreTransaction): Promise<boolean> {
-    const request = { compare: conditions.map(toCompare), success: toOperations(writes, conditions.length) };
+    const request = toGatewayRequest({ conditions, writes });
     const describe = () => describeUnreadable(conditions) ?? describeUnwritable(writes);
     try {
       return (await this.#explainDenial(rpc<WireTxn>('kv/txn', request, this.#reason), describe)).succeeded === true;
@@ -83,6 +85,19 @@ export class ConsoleStore implements Store {
   }
 }
 
+/** Reads any number of keys. The entries are in the order of the keys, and undefined for a missing key. */
+export async function lookUpKeys(
+  keys: readonly Bytes[],
+  onRead?: (keys: number) => void,
+): Promise<(StoreEntry | undefined)[]> {
+  const entries: (StoreEntry | undefined)[] = [];
+  for (const part of splitIntoChunks(keys, LOOKUP_SIZE)) {
+    entries.push(...(await new ConsoleStore().get(part)).entries);
+    onRead?.(entries.length);
+  }
+  return entries;
+}
+
 function describeUnreadable(ranges: readonly Pick<RevisionCondition, 'key' | 'isPrefix'>[]): string | undefined {
   const denied = ranges.find(({ key, isPrefix }) => !(isPrefix ? mayRead(key) : mayReadKey(key)));
   if (denied === undefined) return undefined;
@@ -95,6 +110,10 @@ function describeUnwritable(writes: readonly Write[]): string | undefined {
   // A read-only console reports its own reason.
   const denied = mayChange() ? writes.find(({ key }) => !mayWriteKey(key)) : undefined;
   return denied && t('Permission denied: cannot write the key {key}', { key: toDisplayText(denied.key) });
+}
+
+export function toGatewayRequest({ conditions, writes }: StoreTransaction): object {
+  return { compare: conditions.map(toCompare), success: toOperations(writes, conditions.length) };
 }
 
 function toCompare({ key, isPrefix, operator, modRevision }: RevisionCondition): object {

@@ -13,6 +13,7 @@ import { releases } from './zh-cn/releases.ts';
 import { services } from './zh-cn/services.ts';
 import { shared } from './zh-cn/shared.ts';
 import { traffic } from './zh-cn/traffic.ts';
+import { writes } from './zh-cn/writes.ts';
 
 export const words: Readonly<Record<string, string>> = {
   ...frame,
@@ -27,6 +28,7 @@ export const words: Readonly<Record<string, string>> = {
   ...traffic,
   ...keys,
   ...releases,
+  ...writes,
   ...others,
   ...shared,
 };

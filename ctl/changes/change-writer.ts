@@ -6,7 +6,8 @@ import type { Client, RequestOp } from '../../client/index.ts';
 import { del, get, put, unchanged } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
-import { BATCH_BYTES_MAX, Batcher, type BatchItem, OP_OVERHEAD_BYTES } from './batches.ts';
+import { BATCH_BYTES_MAX, type BatchItem, OP_OVERHEAD_BYTES } from '../../model/transfer/batches.ts';
+import { Batcher } from './batches.ts';
 import type { KeyEdit } from './changes.ts';
 
 /** Maximum number of skipped keys to report by name. */

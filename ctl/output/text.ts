@@ -2,6 +2,7 @@
 
 import { fromByteString, toBase64, utf8ToText } from '../../core/util/bytes.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
+import { BASE64_KEY_PREFIX } from '../../model/transfer/export-reader.ts';
 
 export { humanizeBytes } from '../../core/util/human-bytes.ts';
 
@@ -33,8 +34,6 @@ function hexEscape(bytes: Uint8Array): string {
 }
 
 /** Marks a base64-encoded key in JSON output. Used for keys that are not valid UTF-8 or that start with this prefix. */
-export const BASE64_KEY_PREFIX = 'base64:';
-
 /** Encodes a key for JSON output. The string may contain non-UTF-8 bytes (see raw-input.ts). */
 export function encodeJsonKey(key: string): string {
   const isText = !/\p{Surrogate}/u.test(key) && !key.startsWith(BASE64_KEY_PREFIX);

@@ -26,6 +26,20 @@ export const LAYERS: Record<string, readonly string[]> = {
     'app browser flags',
     'index.ts',
   ],
+  console: [
+    'preferences styles.d.ts',
+    'text',
+    'routing store',
+    'components',
+    'fleet',
+    'releases',
+    'writes',
+    'screens',
+    [
+      'app.tsx bar.tsx defer-renders.ts help.tsx keep-focus.ts login.tsx main.tsx name-prompt.tsx',
+      'problem-indicator.ts screens.ts scroll-restoration.ts theme.ts user-summary.tsx',
+    ].join(' '),
+  ],
   ctl: ['context', 'input', 'connection output', 'changes', 'queries', 'etcdctl', 'commands', 'cli', 'main.ts'],
 };
 

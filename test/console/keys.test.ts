@@ -258,8 +258,9 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     );
     await typeAtEnd(' edited');
     await button('Save').click();
-    const alert = page.getByRole('alert').filter({ hasText: error });
-    expect(await alert.textContent()).toBe(heading + error);
+    const message = error.replace('etcdserver: ', '');
+    const alert = page.getByRole('alert').filter({ hasText: message });
+    expect(await alert.textContent()).toBe(heading + message);
     await page.unroute('**/kv/txn');
     await button('Save').click();
     await expect.poll(() => get(key)).toBe(`value ${status} edited`);
@@ -416,11 +417,11 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     await button('Copy or rename…').click();
     const dialog = page.getByRole('dialog', { name: 'Copy or rename 3 keys' });
     await dialog.getByLabel('To', { exact: true }).fill('/moved/old/copy/');
-    await dialog.getByLabel('To', { exact: true }).fill('/moved/new/');
+    await dialog.getByLabel('To', { exact: true }).fill('/moved/new');
     await dialog.getByText('1 existing key will be overwritten: /moved/new/port').waitFor();
     await dialog.getByLabel('Rename (delete the original keys)').check();
     await dialog.getByLabel('Reason').fill('A better name');
-    await dialog.getByRole('button', { name: 'Copy', exact: true }).click();
+    await dialog.getByRole('button', { name: 'Rename', exact: true }).click();
     await expect.poll(() => get('/moved/new/db/host')).toBe('db/host');
     expect([await get('/moved/new/port'), (await fetch(keyUrl('/moved/old/port'))).status]).toEqual(['port', 404]);
 

@@ -141,6 +141,7 @@ describe.skipIf(chromiumPath === undefined)('a user who can publish only one con
     await click('Publish');
     await page.getByText('Permission denied: cannot read the prefix /config/common/').waitFor();
     await put(`${PREFIX}host`, 'a');
+    await page.getByText('The release also includes the drift in host.').waitFor();
     await click('Publish');
     await waitForTitle(/^Release 2 has been in canary/);
   });

@@ -122,9 +122,13 @@ describe.skipIf(chromiumPath === undefined)('the Releases screen', () => {
     await open(`keys/${PREFIX}port`);
     await page.locator('.cm-content').first().click();
     await page.keyboard.type('1');
-    await page.getByText('Release 4 is in canary, so saving updates the key without publishing a release.').waitFor();
+    await page.getByText('Canary in progress for release 4. Promote or abort it first.').waitFor();
+    expect(await button('Publish').isDisabled()).toBe(true);
     await button('Discard').click();
     await open('releases');
+    await button('Promote…').click();
+    await dialog().getByLabel('Promote although web-3 rejected this release').waitFor();
+    await button('Cancel').click();
     await button('Abort canary…').click();
     await dialog().getByText('The canaries will return to release 3,').waitFor();
     await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();

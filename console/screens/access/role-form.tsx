@@ -20,10 +20,7 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
   const [permissions, setPermissions] = useState(role?.permissions ?? []);
   if (deleting) return <DeleteDialog kind="role" name={role!.name} onClose={onClose} />;
   const calls = (form: FormData) =>
-    buildRoleCalls(role, role?.name ?? (form.get('name') as string), [
-      ...permissions,
-      ...readNewPermission(form, permissions),
-    ]);
+    buildRoleCalls(role, role?.name ?? (form.get('name') as string), addNewPermission(form, permissions));
   return (
     <FormDialog
       title={role?.name ?? t('New role')}
@@ -91,15 +88,15 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
 }
 
 /**
- * Reads the permission in the form's last row, if any. Accepts a trailing `*`, which is how rosterctl users write a
- * prefix.
+ * Adds the permission in the form's last row, which replaces any other for the same keys. Accepts a trailing `*`, which
+ * is how rosterctl users write a prefix.
  */
-function readNewPermission(form: FormData, existing: readonly RangePermission[]): readonly RangePermission[] {
+function addNewPermission(form: FormData, existing: readonly RangePermission[]): readonly RangePermission[] {
   const text = form.get('keys') as string;
-  if (text === '') return [];
+  if (text === '') return existing;
   const range = form.get('extent') === 'key' ? keyRange(text) : prefixRange(text.replace(/\*$/, ''));
-  const isKnown = existing.some(({ key, end }) => key === range.key && end === range.end);
-  return isKnown ? [] : [{ ...range, right: form.get('right') as PermissionType }];
+  const others = existing.filter(({ key, end }) => key !== range.key || end !== range.end);
+  return [...others, { ...range, right: form.get('right') as PermissionType }];
 }
 
 interface PermissionSelectProps {

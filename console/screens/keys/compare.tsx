@@ -5,9 +5,7 @@ import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.t
 import { readField } from '../../components/form-fields.ts';
 import { findCommonFormat, toEditorText, type ValueFormat } from '../../components/format.ts';
 import { Menu } from '../../components/menu.tsx';
-import { buildHref, navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
-import { setDraft } from '../../store/drafts.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { readKeyAtTime } from '../../store/point-in-time.ts';
@@ -15,6 +13,7 @@ import { findSiblings, type Sibling } from '../../store/siblings.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { t } from '../../text/text.ts';
 import type { KeyVersion, OpenKey } from './open-key.ts';
+import { openDraft } from './replace-draft.tsx';
 import { buildSettingTable, type SettingTable } from './setting-table.ts';
 import { TimeField } from './time-field.tsx';
 
@@ -150,25 +149,23 @@ function usePair(key: Bytes | undefined): Pair | undefined | 'reading' {
 export function restoreVersion(open: OpenKey, { title, pair }: PastValue, format: ValueFormat): void {
   const value = pair?.value ?? '';
   const common = findCommonFormat(format, value);
-  open.setDraft({
+  openDraft(open.key, {
     text: toEditorText(value, common),
     format: common,
     base: open.pair.value,
     why: t('Restore the version from {time}', { time: title }),
     lease: pair?.lease,
   });
-  navigate(buildHref('keys', open.key));
 }
 
 function copyTo({ key, own }: Sibling, base: Pair | undefined, { value }: Pair, format: ValueFormat): void {
   const common = findCommonFormat(format, value, base?.value ?? '');
-  setDraft(key, {
+  openDraft(key, {
     text: toEditorText(value, common),
     format: common,
     base,
     why: own === '' ? '' : t('Copied from {place}', { place: own }),
   });
-  navigate(buildHref('keys', key));
 }
 
 function VersionPicker(props: {

@@ -28,7 +28,7 @@ export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Elem
   const merged = common === format ? mergeThreeWay(base, mine, theirs) : undefined;
   // Saving over a deletion restores the version that the draft was based on.
   const lease = pair === undefined && (draft.lease ?? '0') === '0' ? draft.base?.lease : draft.lease;
-  const resolve = (text: string) => open.setDraft({ ...draft, text, format, base: pair, lease });
+  const resolve = (text: string) => open.setDraft({ ...draft, text, format, base: pair, lease, sent: undefined });
   return (
     <section class="before conflict" aria-label={t('Conflict')}>
       <div class="wrong" role="alert">

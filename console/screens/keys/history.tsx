@@ -83,7 +83,7 @@ function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.E
         {reason === '' ? null : <span class="why">{reason}</span>}
         <ChangeSummary
           before={created ? undefined : older?.pair?.value}
-          after={version.pair?.value}
+          after={created || older?.pair !== undefined ? version.pair?.value : undefined}
           isDeleted={type === 'delete'}
         />
       </a>

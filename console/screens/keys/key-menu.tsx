@@ -1,69 +1,80 @@
 /** A key's secondary actions and rarely needed metadata. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../../components/confirm.tsx';
 import { CopyItems } from '../../components/copy-as.tsx';
-import { WriteError } from '../../components/error-message.tsx';
-import { fromEditorText, type ValueFormat } from '../../components/format.ts';
 import { Menu } from '../../components/menu.tsx';
 import type { RecordedChange } from '../../fleet/changes.ts';
+import { buildHref } from '../../routing/route.ts';
 import { toDisplayText } from '../../store/bytes.ts';
-import { type Commands, formatDeleteCommands, formatReadCommands, formatSaveCommands } from '../../store/commands.ts';
+import { formatReadCommands } from '../../store/commands.ts';
 import type { Pair } from '../../store/keys.ts';
+import { formatLeaseId } from '../../store/leases.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { deleteKey } from '../../store/save-key.ts';
+import type { ReviewedEdit } from '../../store/reviewed-edit.ts';
 import { formatSize } from '../../text/quantities.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatNumber, t } from '../../text/text.ts';
+import type { PendingWrite } from '../../writes/use-write.ts';
+import { WriteDialog } from '../../writes/write-dialog.tsx';
 import { findVersionAt, type OpenKey } from './open-key.ts';
 
 /** `revision` is the past revision being shown, or 0 for the current value. */
-export function KeyMenu({ open, revision }: { open: OpenKey; revision: number }): JSX.Element | null {
-  const [isConfirming, setIsConfirming] = useState(false);
-  const [error, setError] = useState<unknown>();
+export function KeyMenu({
+  open,
+  write,
+  revision,
+}: {
+  open: OpenKey;
+  write: PendingWrite;
+  revision: number;
+}): JSX.Element | null {
+  const [deletion, setDeletion] = useState<readonly ReviewedEdit[]>();
   const [copyStatus, setCopyStatus] = useState<string>();
   const current = open.pair.value;
   const version = findVersionAt(open, revision);
   const pair = revision === 0 ? current : version?.pair;
-  if (pair === undefined && open.draft.value === undefined) return null;
-  const modRevision = current?.modRevision ?? 0;
-  const remove = async () => {
-    try {
-      const result = await deleteKey(open.key, modRevision);
-      setError(result.ok ? undefined : new Error(t('The key has been modified since you opened it.')));
-      if (result.ok) open.setDraft(undefined);
-    } catch (reason) {
-      setError(reason);
-    }
-  };
+  const draft = open.draft.value;
+  if (pair === undefined && draft === undefined && deletion === undefined) return null;
+  const copiesDraft = draft !== undefined && revision === 0;
   return (
     <>
       <Menu title={copyStatus ?? t('More')} buttonClass="btn small" kind="about">
         {pair === undefined ? null : <KeyMetadata pair={pair} change={version?.change} />}
         <CopyItems
           labelPrefix={t('Copy as')}
-          commands={() => buildKeyCommands(open, modRevision, revision)}
+          commands={() =>
+            copiesDraft ? write.formatCommands(draft.why.trim()) : formatReadCommands(open.key, revision)
+          }
+          languages={copiesDraft ? write.languages : undefined}
           onDone={setCopyStatus}
         />
+        {pair === undefined || pair.lease === '0' ? null : (
+          <a href={buildHref('leases', formatLeaseId(pair.lease))}>{t('View lease')}</a>
+        )}
         {mayWriteKey(open.key) && current !== undefined && revision === 0 ? (
-          <button type="button" class="bad" onClick={() => setIsConfirming(true)}>
+          <button
+            type="button"
+            class="bad"
+            onClick={() => setDeletion([{ key: open.key, modRevision: current.modRevision, value: undefined }])}
+          >
             {t('Delete…')}
           </button>
         ) : null}
       </Menu>
-      {error === undefined ? null : <WriteError what={t('Failed to delete the key.')} error={error} />}
-      {isConfirming ? (
-        <Confirm
+      {deletion === undefined ? null : (
+        <WriteDialog
+          isDestructive
           title={t('Delete this key?')}
           button={t('Delete')}
-          commands={() => formatDeleteCommands(open.key, modRevision)}
-          onConfirm={() => void remove()}
-          onClose={() => setIsConfirming(false)}
+          edits={deletion}
+          conflict={t('The key has been modified since you opened it.')}
+          onDone={() => open.draft.value === draft && open.setDraft(undefined)}
+          onClose={() => setDeletion(undefined)}
         >
           <p class="mono named">{toDisplayText(open.key)}</p>
           <p class="soft named">{t('You can restore the key until its history is compacted.')}</p>
-        </Confirm>
-      ) : null}
+        </WriteDialog>
+      )}
     </>
   );
 }
@@ -80,7 +91,7 @@ function KeyMetadata({ pair, change }: { pair: Pair; change: RecordedChange | un
     [t('Version'), formatNumber(pair.version)],
     [t('Created at revision'), formatNumber(pair.createRevision)],
     [t('Size'), formatSize(pair.value.length)],
-    ...(pair.lease === '0' ? [] : [[t('Lease'), BigInt(pair.lease).toString(16)] satisfies [string, string]]),
+    ...(pair.lease === '0' ? [] : [[t('Lease'), formatLeaseId(pair.lease)] satisfies [string, string]]),
   ];
   return (
     <dl class="facts">
@@ -92,13 +103,4 @@ function KeyMetadata({ pair, change }: { pair: Pair; change: RecordedChange | un
       ))}
     </dl>
   );
-}
-
-/** Returns the commands that save the draft if there is one, or that read the key otherwise. */
-function buildKeyCommands(open: OpenKey, modRevision: number, revision: number): Commands {
-  const draft = open.draft.value;
-  const value = draft === undefined ? undefined : fromEditorText(draft.text, draft.format as ValueFormat);
-  return value === undefined || revision > 0
-    ? formatReadCommands(open.key, revision)
-    : formatSaveCommands(open.key, value, modRevision);
 }

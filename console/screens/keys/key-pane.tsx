@@ -6,13 +6,16 @@ import { Icon } from '../../components/icon.tsx';
 import { route } from '../../routing/route.ts';
 import { type Bytes, toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
+import type { PendingWrite } from '../../writes/use-write.ts';
 import { History } from './history.tsx';
 import { KeyConsumers } from './key-consumers.tsx';
 import { KeyMenu } from './key-menu.tsx';
 import { LatestChange } from './latest-change.tsx';
 import { OldVersion } from './old-version.tsx';
 import { OpenKey } from './open-key.ts';
+import { ReplaceDraftDialog } from './replace-draft.tsx';
 import { buildKeyUrl, viewedRevision } from './tree-model.ts';
+import { useDraftWrite } from './use-draft-write.ts';
 import { Value } from './value.tsx';
 
 export function KeyPane({ name }: { name: Bytes }): JSX.Element {
@@ -20,19 +23,21 @@ export function KeyPane({ name }: { name: Bytes }): JSX.Element {
   useEffect(() => open.start(), [open]);
   const revision = Number(route.value.query.get('rev') ?? viewedRevision.value ?? 0);
   const state = open.state.value;
+  const write = useDraftWrite(open);
   return (
     <>
       <section class="pane value" aria-label={t('Key')}>
-        <KeyHeader open={open} revision={revision} />
+        <KeyHeader open={open} write={write} revision={revision} />
         {state === 'failed' ? <ErrorMessage what={t('Failed to load the key.')} error={open.error.value} /> : null}
         {state !== 'ready' ? null : revision > 0 ? (
           <OldVersion open={open} revision={revision} />
         ) : (
           <>
             <LatestChange open={open} />
-            <Value open={open} key={open.key} />
+            <Value open={open} write={write} key={open.key} />
           </>
         )}
+        <ReplaceDraftDialog />
       </section>
       {state === 'ready' ? (
         <aside class="pane aside" aria-label={t('History')}>
@@ -66,7 +71,7 @@ function Path({ name }: { name: Bytes }): JSX.Element {
   );
 }
 
-function KeyHeader({ open, revision }: { open: OpenKey; revision: number }): JSX.Element {
+function KeyHeader({ open, write, revision }: { open: OpenKey; write: PendingWrite; revision: number }): JSX.Element {
   const title = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
     // On a phone, the link that opened the key is now hidden, so it has lost focus.
@@ -84,7 +89,7 @@ function KeyHeader({ open, revision }: { open: OpenKey; revision: number }): JSX
       <h1 ref={title} class="path" tabIndex={-1} title={text}>
         <Path name={open.key} />
       </h1>
-      {open.state.value === 'ready' ? <KeyMenu open={open} revision={revision} /> : null}
+      {open.state.value === 'ready' ? <KeyMenu open={open} write={write} revision={revision} /> : null}
     </header>
   );
 }

@@ -2,6 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { isUnchecked, parseTime } from '../../../model/fleet/instance-status.ts';
+import { type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
 import { Icon } from '../../components/icon.tsx';
 import { Trail, type TrailStep } from '../../components/trail.tsx';
 import { findCause } from '../../fleet/causes.ts';
@@ -9,8 +10,14 @@ import type { RecordedChange } from '../../fleet/changes.ts';
 import { type Effect, type Effects, findEffects, isConfirmed, isReloaded } from '../../fleet/effects.ts';
 import { followFiles, getFileName } from '../../fleet/files.ts';
 import { openUndo } from '../../fleet/lazy-undo.tsx';
+import { toPlainText } from '../../fleet/phrase.ts';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
+import type { Stop } from '../../fleet/rollout-text.ts';
+import { listRolloutsUnder } from '../../fleet/rollouts.ts';
 import type { FleetService } from '../../fleet/services.ts';
+import { findConfiguration, listStops, watchConfigurations, watchReports } from '../../releases/configurations.ts';
+import { buildHref } from '../../routing/route.ts';
+import { escapeInvisible } from '../../store/bytes.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatTime as clock, t } from '../../text/text.ts';
@@ -19,13 +26,25 @@ import type { OpenKey } from './open-key.ts';
 
 export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
   useEffect(followFiles, []);
+  useEffect(watchConfigurations, []);
+  useEffect(watchReports, []);
+  const state = findConfiguration(open.key);
+  const stops = state === undefined ? [] : listStops(state.prefix);
+  const groups = state === undefined ? [] : listRolloutsUnder(state.prefix);
+  // Instances that still run their previous values say nothing about the change.
+  const isSettled = stops.length === 0 && !groups.some(isRollingOut);
   const services = useDependentServices(open.key);
   const change = open.versions.value[0]?.change;
   // Reserve space for the trail, so that the value does not shift when it appears.
   if (change === undefined) return open.pair.value === undefined ? null : <div class="after" />;
   return (
     <section class="after" aria-label={t('Latest change')}>
-      <Trail steps={buildSteps(change, services)} />
+      <Trail steps={[...buildSteps(change, isSettled ? services : []), ...buildRolloutSteps(stops, groups)]} />
+      {state === undefined ? null : (
+        <a class="btn" href={buildHref('releases', state.prefix)}>
+          {state.kind === 'canary' ? t('View canary') : t('View release {n}', { n: state.record.release })}
+        </a>
+      )}
       {mayWriteKey(open.key) && open.draft.value === undefined ? (
         <button type="button" class="btn" onClick={() => openUndo(change)}>
           <Icon shape="undo" /> {t('Undo…')}
@@ -52,6 +71,16 @@ function buildSteps(change: RecordedChange, services: readonly FleetService[]): 
     ...buildFileSteps(findEffects(change)),
     ...services.flatMap((service) => buildServiceSteps(service, change)),
   ];
+}
+
+function buildRolloutSteps(stops: readonly Stop[], groups: readonly GroupProgress[]): TrailStep[] {
+  const [stop] = stops;
+  if (stop !== undefined) return [{ title: toPlainText(stop.headline), detail: stop.details[0] ?? '', state: 'bad' }];
+  return groups.filter(isRollingOut).map(({ group, members }) => ({
+    title: t('Rolling out {name}', { name: escapeInvisible(group) }),
+    detail: t('{n} of {all}', { n: members.filter(({ state }) => state === 'current').length, all: members.length }),
+    state: 'go',
+  }));
 }
 
 /** Includes seconds, because the steps happen in quick succession. */
@@ -99,8 +128,8 @@ function buildServiceSteps(
 ): TrailStep[] {
   const detail = t('{n} of {all}', { n: healthy, all: total });
   const title = instances.some(isUnchecked) ? t('{name} is unchecked', { name }) : t('{name} is healthy', { name });
-  if (healthy === total && healthy > 0) return [{ title, detail }];
   const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);
-  const isCause = problem !== undefined && findCause(problem)?.change.revision === revision;
+  if (problem === undefined) return healthy === total && healthy > 0 ? [{ title, detail }] : [];
+  const isCause = findCause(problem)?.change.revision === revision;
   return isCause ? [{ title: problem.title, detail, state: 'bad' }] : [];
 }

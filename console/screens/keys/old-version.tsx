@@ -27,6 +27,7 @@ export function OldVersion({ open, revision }: { open: OpenKey; revision: number
   const at = version?.change.type === 'delete' ? version.change.revision - 1 : revision;
   const isKnown = version?.pair !== undefined;
   useEffect(() => {
+    setError(undefined);
     if (isKnown) return;
     let isCurrent = true;
     readKey(open.key, at).then(

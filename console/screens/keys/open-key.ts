@@ -32,6 +32,8 @@ export class OpenKey {
   readonly end = signal<'more' | 'busy' | 'first' | 'compacted'>('busy');
   readonly draft = computed(() => drafts.value.get(this.key));
   #cursor = '';
+  /** The revision of the last refresh, which the watch may not have reached. */
+  #readRevision = 0;
 
   constructor(key: Bytes) {
     this.key = key;
@@ -39,6 +41,15 @@ export class OpenKey {
 
   setDraft(draft: EditorDraft | undefined): void {
     setDraft(this.key, draft);
+  }
+
+  /** Reads the key ahead of the watch. A change that arrives in the meantime takes precedence. */
+  async refresh(): Promise<void> {
+    const known = this.pair.value;
+    const { pair, revision } = await readKey(this.key);
+    if (this.pair.value !== known) return;
+    this.#readRevision = revision;
+    if (pair?.modRevision !== known?.modRevision) this.pair.value = pair;
   }
 
   /** Reads the key and watches it. Returns a function that stops the watch. */
@@ -74,7 +85,7 @@ export class OpenKey {
   /** Applies the changes immediately, then fetches their authors. */
   #applyChanges(events: readonly PairChange[]): void {
     const last = events.at(-1)!;
-    this.pair.value = last.type === 'put' ? last.pair : undefined;
+    if (last.pair.modRevision > this.#readRevision) this.pair.value = last.type === 'put' ? last.pair : undefined;
     const pairs = new Map(events.map(({ type, pair }) => [pair.modRevision, type === 'put' ? pair : undefined]));
     const from = events[0]!.pair.modRevision;
     void readChanges(this.key, { limit: events.length, from }, true).then(

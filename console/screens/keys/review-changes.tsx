@@ -1,10 +1,12 @@
 /** The review step before a save: the diff, the affected files and the reason for the change. */
 import type { JSX, RefObject } from 'preact';
 import { DiffView, formatDiffStats, useDiff } from '../../components/diff-view.tsx';
+import { REASON_LENGTH_MAX } from '../../components/form-fields.ts';
 import { getFileName, type RenderedFile } from '../../fleet/files.ts';
 import type { EditorDraft } from '../../store/drafts.ts';
 import { formatTime as clock, t } from '../../text/text.ts';
-import { type Audience, AudiencePicker } from './audience-picker.tsx';
+import { AudiencePicker } from '../../writes/audience-picker.tsx';
+import type { PendingWrite } from '../../writes/use-write.ts';
 import { formatUniqueList, useDependentFiles } from './key-readers.ts';
 import { findVersionAt, type OpenKey } from './open-key.ts';
 
@@ -14,19 +16,16 @@ export interface ReviewChangesProps {
   readonly before: string;
   /** The reason field, which receives focus from the editor. */
   readonly why: RefObject<HTMLInputElement | null>;
-  /** The audience of the release that the save publishes, or '' for no release. */
-  readonly audience: Audience;
-  readonly onAudienceChange: (audience: Audience) => void;
+  readonly write: PendingWrite;
+  readonly isSaving: boolean;
   readonly isValid: boolean;
   readonly onSave: () => void;
   readonly onDiscard: () => void;
 }
 
-/** In characters, chosen so that the reason never exceeds the store's byte limit. */
-const REASON_LENGTH_MAX = 170;
-
 export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
-  const { open, draft, before, why, audience, onAudienceChange, isValid, onSave, onDiscard } = props;
+  const { open, draft, before, why, write, isSaving, isValid, onSave, onDiscard } = props;
+  const isEnabled = isValid && !isSaving && !write.isBlocked;
   const change = useDiff(before, draft.text);
   const pair = open.pair.value;
   const since = findVersionAt(open, 0)?.change.time;
@@ -37,11 +36,15 @@ export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
       </h2>
       <DiffView change={change} label={t('Changes')} />
       <AffectedFiles open={open} />
+      <AudiencePicker
+        write={write}
+        onChange={(audience) => open.setDraft({ ...(open.draft.value ?? draft), audience })}
+      />
       <form
         class="acts"
         onSubmit={(event) => {
           event.preventDefault();
-          if (isValid) onSave();
+          if (isEnabled) onSave();
         }}
         onKeyDown={(event) => {
           if (event.key !== 's' || !(event.ctrlKey || event.metaKey)) return;
@@ -55,17 +58,16 @@ export function ReviewChanges(props: ReviewChangesProps): JSX.Element {
           placeholder={t('Reason')}
           aria-label={t('Reason')}
           maxLength={REASON_LENGTH_MAX}
-          required={audience !== ''}
+          required={write.isRelease}
           value={draft.why}
-          onInput={(event) => open.setDraft({ ...draft, why: event.currentTarget.value })}
+          onInput={(event) => open.setDraft({ ...(open.draft.value ?? draft), why: event.currentTarget.value })}
         />
-        <button type="submit" class="btn main" disabled={!isValid}>
-          {audience !== '' ? t('Publish') : pair === undefined ? t('Create') : t('Save')}
+        <button type="submit" class="btn main" disabled={!isEnabled} aria-busy={isSaving}>
+          {isSaving ? t('Saving…') : write.isRelease ? t('Publish') : pair === undefined ? t('Create') : t('Save')}
         </button>
         <button type="button" class="btn" onClick={onDiscard}>
           {t('Discard')}
         </button>
-        <AudiencePicker name={open.key} audience={audience} onChange={onAudienceChange} />
       </form>
       <p class="foot soft">
         {pair === undefined

@@ -1,23 +1,14 @@
 /** Multi-selection of keys and prefixes in the tree, for bulk copy, rename and delete. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { ErrorMessage } from '../../components/error-message.tsx';
-import { FormDialog } from '../../components/form-dialog.tsx';
-import { readFormText } from '../../components/form-fields.ts';
 import { type Bytes, fromText, toDisplayText, toText } from '../../store/bytes.ts';
-import { type GatewayCall, joinCallCommands } from '../../store/call-commands.ts';
 import type { Pair } from '../../store/keys.ts';
-import {
-  buildDeleteCalls,
-  buildMoveCalls,
-  type Move,
-  planMoves,
-  readSelection,
-  runSteps,
-  type SelectionItem,
-} from '../../store/move-keys.ts';
+import { planCopies, readSelection, type SelectionItem, toDeletion, toRenames } from '../../store/move-keys.ts';
+import type { ReviewedEdit } from '../../store/reviewed-edit.ts';
 import { pluralize, t } from '../../text/text.ts';
+import { WriteDialog } from '../../writes/write-dialog.tsx';
 
 /** The selected items, keyed by name. Undefined outside selection mode, where a click opens the item. */
 export const selection = signal<ReadonlyMap<Bytes, SelectionItem> | undefined>(undefined);
@@ -93,14 +84,14 @@ function CopyKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
   const from = findCommonPrefix(items);
   const { pairs, error } = useSelectedPairs(items);
   const [to, setTo] = useState('');
-  const [moves, setMoves] = useState<readonly Move[]>();
+  const [moves, setMoves] = useState<readonly ReviewedEdit[]>();
+  const [isRename, setIsRename] = useState(false);
   const [planError, setPlanError] = useState<unknown>();
   useEffect(() => {
-    setMoves(undefined);
     setPlanError(undefined);
     if (pairs === undefined || to === '') return;
     let isCurrent = true;
-    planMoves(pairs, from, fromText(to)).then(
+    planCopies(pairs, from, fromText(to)).then(
       (found) => isCurrent && setMoves(found),
       (reason) => isCurrent && setPlanError(reason),
     );
@@ -108,22 +99,18 @@ function CopyKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
       isCurrent = false;
     };
   }, [pairs, to]);
-  const replaced = moves?.filter(({ replaces }) => replaces > 0) ?? [];
-  const calls = (form: FormData): readonly GatewayCall[] => buildMoveCalls(moves!, form.get('rename') === 'on');
+  const replaced = moves?.filter(({ modRevision }) => modRevision > 0) ?? [];
+  const edits = useMemo(() => (moves && pairs && isRename ? toRenames(moves, pairs) : moves), [moves, isRename]);
   return (
-    <FormDialog
+    <WriteDialog
       title={
         pairs === undefined
           ? t('Copy or rename')
           : pluralize(pairs.length, 'Copy or rename {n} key', 'Copy or rename {n} keys')
       }
-      button={t('Copy')}
-      waits={moves === undefined}
-      commands={(form) => joinCallCommands(calls(form))}
-      onSubmit={async (form) => {
-        await runSteps(calls(form), readFormText(form, 'why'));
-        onDone();
-      }}
+      button={isRename ? t('Rename') : t('Copy')}
+      edits={edits}
+      onDone={onDone}
       onClose={onClose}
     >
       {error === undefined && planError === undefined ? null : (
@@ -140,9 +127,17 @@ function CopyKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
           required
           placeholder={toText(from) ?? ''}
           value={to}
-          onInput={(event) => setTo(event.currentTarget.value)}
+          onInput={(event) => {
+            setMoves(undefined);
+            setTo(event.currentTarget.value);
+          }}
         />
       </label>
+      {moves === undefined ? null : (
+        <p>
+          {t('New names:')} <span class="mono named">{formatKeyNames(moves.map(({ key }) => key))}</span>
+        </p>
+      )}
       {replaced.length === 0 ? null : (
         <p class="warn">
           {pluralize(
@@ -150,23 +145,17 @@ function CopyKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
             '{n} existing key will be overwritten:',
             '{n} existing keys will be overwritten:',
           )}{' '}
-          <span class="mono named">{formatKeyNames(replaced.map((move) => move.to))}</span>
+          <span class="mono named">{formatKeyNames(replaced.map(({ key }) => key))}</span>
         </p>
       )}
       <label class="tick">
-        <input type="checkbox" name="rename" />
+        <input type="checkbox" checked={isRename} onChange={(event) => setIsRename(event.currentTarget.checked)} />
         {t('Rename (delete the original keys)')}
       </label>
-      <label>
-        {t('Reason')}
-        <input class="field" name="why" maxLength={REASON_LENGTH_MAX} />
-      </label>
-    </FormDialog>
+    </WriteDialog>
   );
 }
 
-/** In characters, chosen so that the reason never exceeds the store's byte limit. */
-const REASON_LENGTH_MAX = 170;
 const NAMES_MAX = 5;
 
 function formatKeyNames(keys: readonly Bytes[]): string {
@@ -178,33 +167,19 @@ function DeleteKeys({ items, onClose, onDone }: DialogProps): JSX.Element {
   const { pairs, error } = useSelectedPairs(items);
   // Deleting a prefix requires typing its name.
   const directory = items.find(({ isFolder }) => isFolder);
-  const [typed, setTyped] = useState('');
-  const name = directory === undefined ? '' : toDisplayText(directory.at);
+  const edits = useMemo(() => pairs?.map(toDeletion), [pairs]);
   return (
-    <FormDialog
+    <WriteDialog
       isDestructive
       title={pairs === undefined ? t('Delete') : pluralize(pairs.length, 'Delete {n} key?', 'Delete {n} keys?')}
       button={t('Delete')}
-      waits={pairs === undefined || typed !== name}
-      commands={() => joinCallCommands(buildDeleteCalls(pairs!))}
-      onSubmit={async (form) => {
-        await runSteps(buildDeleteCalls(pairs!), readFormText(form, 'why'));
-        onDone();
-      }}
+      edits={edits}
+      typed={directory && toDisplayText(directory.at)}
+      onDone={onDone}
       onClose={onClose}
     >
       {error === undefined ? null : <ErrorMessage what={t('The operation failed.')} error={error} />}
       {pairs === undefined ? null : <p class="mono named">{formatKeyNames(pairs.map(({ key }) => key))}</p>}
-      {directory === undefined ? null : (
-        <label>
-          {t('Type {text} to confirm', { text: name })}
-          <input class="field mono" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
-        </label>
-      )}
-      <label>
-        {t('Reason')}
-        <input class="field" name="why" maxLength={REASON_LENGTH_MAX} />
-      </label>
-    </FormDialog>
+    </WriteDialog>
   );
 }

@@ -12,11 +12,14 @@ import {
   toEditorText,
   type ValueFormat,
 } from '../../components/format.ts';
-import { formatSaveCommands } from '../../store/commands.ts';
+import { findYamlError } from '../../components/parse-settings.ts';
+import { buildHref, navigate, route } from '../../routing/route.ts';
+import { reconcileDraft } from '../../store/draft.ts';
+import { planLease } from '../../store/lease-plan.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
-import { planLease, saveKey } from '../../store/save-key.ts';
+import { type Audience, isCanaryAudience } from '../../store/reviewed-edit.ts';
 import { t } from '../../text/text.ts';
-import { type Audience, saveAsRelease, useAudience } from './audience-picker.tsx';
+import type { PendingWrite } from '../../writes/use-write.ts';
 import { Compare } from './compare.tsx';
 import { Conflict } from './conflict.tsx';
 import { useLineNotes } from './line-notes.ts';
@@ -24,7 +27,7 @@ import type { OpenKey } from './open-key.ts';
 import { ReviewChanges } from './review-changes.tsx';
 import { ValueStatusBar } from './value-status-bar.tsx';
 
-export function Value({ open }: { open: OpenKey }): JSX.Element {
+export function Value({ open, write }: { open: OpenKey; write: PendingWrite }): JSX.Element {
   const pair = open.pair.value;
   const draft = open.draft.value;
   const guessed = useFormat(open);
@@ -32,8 +35,9 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const [error, setError] = useState<unknown>();
   const [isConfirming, setIsConfirming] = useState(false);
   const [isConfirmingLease, setIsConfirmingLease] = useState(false);
-  const [chosen, chooseAudience] = useState<Audience>();
-  const audience = useAudience(open.key, chosen);
+  const [isSaving, setIsSaving] = useState(false);
+  /** The choice of a draft that ended because its text passed through the stored value. */
+  const lastAudience = useRef<Audience>(undefined);
   const reasonInput = useRef<HTMLInputElement>(null);
   const editor = useRef<EditorControl>(null);
   const format = (draft?.format as ValueFormat | undefined) ?? (guessed === 'hex' ? guessed : (picked ?? guessed));
@@ -49,40 +53,65 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const changed = draft !== undefined && (pair === undefined || text !== stored);
   const isOutdated = draft !== undefined && draft.base?.modRevision !== pair?.modRevision;
   const conflict = isOutdated && changed;
-  // A save can commit even though its response is lost. Once the store has the draft's text, nothing is left to save.
   useEffect(() => {
-    if (isOutdated && !changed && open.draft.value === draft) open.setDraft(undefined);
-    if (draft === undefined) setError(undefined);
-  }, [draft, isOutdated, changed, error]);
+    if (draft === undefined) return setError(undefined);
+    const isUndone = !changed && !isOutdated && !isSaving && error === undefined && draft.sent !== undefined;
+    const next = isUndone ? undefined : reconcileDraft(draft, pair, stored);
+    if (next === draft) return;
+    editor.current?.flush();
+    if (open.draft.value === draft) open.setDraft(next);
+  }, [draft, pair, isSaving, error]);
 
   const save = async ({ withoutLease = false } = {}) => {
-    const value = fromEditorText(text, format);
-    if (value === undefined) return;
+    if (draft === undefined || isSaving || fromEditorText(text, format) === undefined) return;
+    const isCanary = isCanaryAudience(write.audience);
+    setIsSaving(true);
+    setError(undefined);
     try {
-      const [at, message] = [pair?.modRevision ?? 0, draft?.why.trim() ?? ''];
-      const { lease, losesLease } = await planLease(draft?.lease, pair);
-      // A release cannot attach a key to a lease.
-      if (!withoutLease && (losesLease || (lease !== undefined && audience !== ''))) return setIsConfirmingLease(true);
-      const result =
-        audience === ''
-          ? await saveKey(open.key, value, at, message, lease)
-          : await saveAsRelease(open.key, value, at, { audience, message });
-      // The watch will deliver the new value; until then the draft matches it.
-      if (result.ok) open.setDraft(undefined);
-      else open.pair.value = result.current;
-      setError(undefined);
+      const { lease, losesLease } = await planLease(draft.lease, draft.base);
+      // A canary cannot attach a key to a lease.
+      if (!withoutLease && (losesLease || (lease !== undefined && isCanary))) return setIsConfirmingLease(true);
+      if (open.draft.value === undefined) return;
+      open.setDraft({ ...open.draft.value, sent: text });
+      await write.submit(
+        { reason: draft.why.trim() },
+        write.edits.map((edit) => ({ ...edit, lease: isCanary ? undefined : lease })),
+      );
+      await open.refresh().catch(() => {});
+      editor.current?.flush();
+      // Text that was typed during the save remains a draft.
+      if (open.draft.value?.text === text) open.setDraft(undefined);
+      const isFinished = open.draft.value === undefined && route.value.selected === open.key;
+      if (isCanary && isFinished) navigate(buildHref('releases', write.reviewed[0]?.state.prefix));
       // The focused button has been removed.
       editor.current?.focus();
     } catch (reason) {
       setError(reason);
+      void open.refresh().catch(() => {});
+    } finally {
+      setIsSaving(false);
     }
   };
-  const write = (next: string) => {
-    if (next === stored && pair !== undefined) open.setDraft(undefined);
-    else open.setDraft({ why: '', ...draft, text: next, format, base: draft === undefined ? pair : draft.base });
+  const edit = (next: string) => {
+    const current = open.draft.value;
+    const audience = current?.audience ?? lastAudience.current;
+    const isUndone = next === stored && pair !== undefined && !isSaving;
+    lastAudience.current = isUndone ? audience : undefined;
+    setError(undefined);
+    if (isUndone) open.setDraft(undefined);
+    else
+      open.setDraft({
+        why: '',
+        ...current,
+        audience,
+        text: next,
+        format,
+        base: current === undefined ? pair : current.base,
+      });
   };
-  const formatCommands = () => formatSaveCommands(open.key, fromEditorText(text, format) ?? '', pair?.modRevision ?? 0);
+  const formatCommands = () => write.formatCommands(draft?.why.trim());
   const discard = () => {
+    editor.current?.flush();
     open.setDraft(undefined);
     editor.current?.focus();
   };
@@ -97,7 +126,8 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
           readOnly={!mayWriteKey(open.key)}
           notes={notes}
           control={editor}
-          onChange={write}
+          hasDraft={draft !== undefined}
+          onChange={edit}
           onSave={() => reasonInput.current?.focus()}
           onLeave={() => (reasonInput.current ?? document.querySelector<HTMLElement>('.tree'))?.focus()}
         />
@@ -110,7 +140,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
         isUnchanged={mayWriteKey(open.key) && !changed}
         onPick={pick}
       />
-      {error === undefined ? null : <WriteError what={t('Failed to save the key.')} error={error} />}
+      {error === undefined || conflict ? null : <WriteError what={t('Failed to save the key.')} error={error} />}
       {conflict ? (
         <Conflict open={open} draft={draft} pair={pair} format={format} />
       ) : changed && stored !== undefined ? (
@@ -119,8 +149,8 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
           draft={draft}
           before={stored}
           why={reasonInput}
-          audience={audience}
-          onAudienceChange={chooseAudience}
+          write={write}
+          isSaving={isSaving}
           isValid={format !== 'hex' || problem === undefined}
           onSave={() => (problem === undefined || format === 'hex' ? void save() : setIsConfirming(true))}
           onDiscard={discard}
@@ -133,6 +163,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
           title={t('Restore as a permanent key?')}
           button={t('Restore without lease')}
           commands={formatCommands}
+          languages={write.languages}
           onConfirm={() => void save({ withoutLease: true })}
           onClose={() => setIsConfirmingLease(false)}
         >
@@ -148,6 +179,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
           title={t('Save invalid {format}?', { format: format.toUpperCase() })}
           button={t('Save anyway')}
           commands={formatCommands}
+          languages={write.languages}
           onConfirm={() => void save()}
           onClose={() => setIsConfirming(false)}
         >
@@ -171,6 +203,7 @@ function useFormat({ key, pair, versions }: OpenKey): ValueFormat {
 function findSyntaxError(text: string, format: ValueFormat): string | undefined {
   if (text === '') return undefined;
   if (format === 'json') return findJsonError(text);
+  if (format === 'yaml') return findYamlError(text);
   return format === 'hex' && fromEditorText(text, format) === undefined
     ? t('expected pairs of hexadecimal digits')
     : undefined;

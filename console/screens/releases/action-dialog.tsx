@@ -15,7 +15,7 @@ import { getStableRelease } from '../../../model/releases/state.ts';
 import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { FormDialog } from '../../components/form-dialog.tsx';
-import { readFormText } from '../../components/form-fields.ts';
+import { REASON_LENGTH_MAX, readFormText } from '../../components/form-fields.ts';
 import {
   buildAbortCommands,
   buildPromoteCommands,
@@ -24,25 +24,25 @@ import {
   buildRollbackCommands,
   ROSTERCTL_ONLY,
 } from '../../releases/commands.ts';
+import { Differences } from '../../releases/differences.tsx';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { formatKeys } from '../../releases/format.ts';
+import { PauseWarning } from '../../releases/pause-warning.tsx';
 import {
   abortCanary,
   describeFailedValues,
   type PublishProgress,
   promoteCanary,
-  publishEdits,
+  publishCurrentValues,
   rollBack,
 } from '../../releases/publish.ts';
 import { loadConfiguration, reader } from '../../releases/reader.ts';
 import { describeSchemaViolation } from '../../releases/schema-check.ts';
+import { type PromotionWarnings, readPromotionWarnings, readRollbackWarning } from '../../releases/warnings.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import type { Commands } from '../../store/commands.ts';
+import { state as connection } from '../../store/live.ts';
 import { t } from '../../text/text.ts';
-import { Differences } from './differences.tsx';
-
-/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
-export const REASON_LENGTH_MAX = 170;
 
 export type ReleaseActionRequest =
   | { readonly kind: 'promote' | 'abort' | 'rollback'; readonly release: number }
@@ -66,8 +66,8 @@ interface Transition {
   readonly kind: 'promote' | 'rollback';
   readonly configuration: Configuration;
   readonly target: Release;
-  /** Explains why a rollback might not match the schema. */
-  readonly warning?: string | undefined;
+  readonly warnings: readonly (string | undefined)[];
+  readonly promotion?: PromotionWarnings;
   /** Names the failed release whose values a rollback would publish again. */
   readonly failure?: string | undefined;
 }
@@ -87,14 +87,18 @@ async function loadAction(prefix: Bytes, request: ReleaseActionRequest): Promise
   const record = await reader.readRelease(prefix, release);
   if (kind === 'abort') return { kind, configuration, release, record };
   if (record === undefined) throw preconditionFailed(t('Release {n} is missing or damaged.', { n: release }));
-  const transition = { kind, configuration, target: { number: release, record } };
-  if (kind === 'promote') return transition;
+  const transition = { kind, configuration, target: { number: release, record }, warnings: [] };
+  if (kind === 'promote') {
+    const promotion = await readPromotionWarnings(configuration);
+    return { ...transition, promotion, warnings: [promotion.finding, promotion.warning] };
+  }
   const { changes } = planAction(transition);
-  const action = { ...transition, failure: await describeFailedValues(configuration, changes) };
-  if (!wasEverStable(record)) return action;
+  const failure = await describeFailedValues(configuration, changes);
+  const known = await readRollbackWarning(configuration, transition.target);
+  if (!wasEverStable(record)) return { ...transition, failure, warnings: [known] };
   // Nothing may block a rollback, not even an error during validation.
   const warning = await describeSchemaViolation(configuration, changes).catch((error: Error) => error.message);
-  return { ...action, warning };
+  return { ...transition, failure, warnings: [failure === undefined ? known : undefined, warning] };
 }
 
 function getCommands(
@@ -110,7 +114,7 @@ function getCommands(
     case 'abort':
       return buildAbortCommands(prefix);
     case 'promote':
-      return buildPromoteCommands(prefix, force);
+      return buildPromoteCommands(prefix, force || form.has('accept'));
     case 'rollback': {
       const isCopy = action?.kind === 'rollback' && !wasEverStable(action.target.record);
       return (isCopy ? buildRepublishCommands : buildRollbackCommands)(
@@ -127,11 +131,14 @@ function runAction(action: Action, form: FormData, onProgress: (progress: Publis
   const { configuration } = action;
   switch (action.kind) {
     case 'record':
-      return publishEdits(configuration, new Map(), readFormText(form, 'why'));
+      return publishCurrentValues(configuration, readFormText(form, 'why'));
     case 'abort':
       return abortCanary(configuration, action.release, action.record);
     case 'promote':
-      return promoteCanary(configuration, action.target, form.get('force') === 'on');
+      return promoteCanary(configuration, action.target, {
+        force: form.has('force'),
+        acceptsRejection: form.has('accept'),
+      });
     case 'rollback':
       return rollBack(configuration, action.target, readFormText(form, 'why'), form.get('force') === 'on', onProgress);
   }
@@ -141,8 +148,19 @@ export function ActionDialog({ prefix, request, onClose }: ActionDialogProps): J
   const [action, setAction] = useState<Action>();
   const [error, setError] = useState<unknown>();
   const [progress, setProgress] = useState<PublishProgress>();
-  const load = () => loadAction(prefix, request).then(setAction, setError);
-  useEffect(() => void load(), []);
+  const load = async () => {
+    try {
+      setAction(await loadAction(prefix, request));
+      setError(undefined);
+    } catch (reason) {
+      setError(reason);
+    }
+  };
+  // A loaded preview must not change while the user reviews it.
+  useEffect(() => {
+    if (action === undefined) void load();
+  }, [connection.value]);
+  const endsPause = action?.kind === 'rollback' && wasEverStable(action.target.record);
   const submit = async (form: FormData) => {
     try {
       if (action !== undefined) await runAction(action, form, setProgress);
@@ -167,7 +185,7 @@ export function ActionDialog({ prefix, request, onClose }: ActionDialogProps): J
     <FormDialog
       title={titles[kind]}
       button={buttons[kind]}
-      waits={action === undefined}
+      waits={action === undefined || (action.kind === 'promote' && action.promotion?.finding !== undefined)}
       languages={ROSTERCTL_ONLY}
       commands={(form) => getCommands(prefix, request, action, form)}
       onSubmit={submit}
@@ -176,6 +194,7 @@ export function ActionDialog({ prefix, request, onClose }: ActionDialogProps): J
       {error === undefined ? null : <ErrorMessage what={t('Failed to load the release.')} error={error} />}
       {/* Changing the key resets the checkbox, so that it never applies to drift that the user has not seen. */}
       {action === undefined ? null : <Preview key={action.configuration.revision} action={action} />}
+      {action === undefined || endsPause ? null : <PauseWarning prefix={prefix} />}
       {kind === 'rollback' || kind === 'record' ? (
         <label>
           {t('Reason')}
@@ -220,10 +239,18 @@ function Preview({ action }: { action: Action }): JSX.Element {
     <>
       <Differences before={current} after={after} prefix={prefix} keys={keys} />
       {kept.length === 0 ? null : <p>{t('The drift in {keys} is kept.', { keys: formatKeys(kept, prefix) })}</p>}
-      {action.warning === undefined ? null : (
-        <p class="warn" role="alert">
-          {t('Warning: {why}', { why: action.warning })}
-        </p>
+      {action.warnings
+        .filter((why) => why !== undefined)
+        .map((why) => (
+          <p key={why} class="warn" role="alert">
+            {t('Warning: {why}', { why })}
+          </p>
+        ))}
+      {action.promotion?.rejection === undefined ? null : (
+        <label class="tick">
+          <input type="checkbox" name="accept" required />
+          {t('Promote although {failure}', { failure: action.promotion.rejection })}
+        </label>
       )}
       {action.failure === undefined ? null : (
         <label class="tick">

@@ -3,13 +3,16 @@ import type { JSX } from 'preact';
 import { formatPauseKey } from '../../../model/releases/key-layout.ts';
 import type { Reports } from '../../../model/rollout-status/rows.ts';
 import { listPauseIgnorers } from '../../../model/rollout-status/unpausable.ts';
+import { isAcceptedByResume } from '../../../model/rollout-status/warnings.ts';
 import { formatResumeKey } from '../../../model/rollouts/controls.ts';
 import { pauseRollouts, resumeRollouts } from '../../../model/rollouts/operations.ts';
 import { listUnpacedSubscribers } from '../../../model/rollouts/progress.ts';
 import { FormDialog } from '../../components/form-dialog.tsx';
 import { recheckHalts } from '../../fleet/rollouts.ts';
 import { buildPauseCommands, buildResumeCommands, ROSTERCTL_ONLY } from '../../releases/commands.ts';
+import { preconditionFailed } from '../../releases/errors.ts';
 import { getAuthor } from '../../releases/publish.ts';
+import { readGroups } from '../../releases/warnings.ts';
 import { type Bytes, toDisplayText, toText } from '../../store/bytes.ts';
 import { ConsoleStore } from '../../store/model-store.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
@@ -20,6 +23,9 @@ export type Control = 'pause' | 'resume' | 'override';
 
 export const mayControl = (prefix: Bytes): boolean =>
   mayWriteKey(formatPauseKey(prefix)) && mayWriteKey(formatResumeKey(prefix));
+
+const listAcceptedHalts = (groups: Reports['groups']): number[] =>
+  groups.flatMap(({ halts }) => halts.filter(isAcceptedByResume).map(({ revision }) => revision));
 
 interface Props {
   readonly prefix: Bytes;
@@ -53,7 +59,11 @@ export function ControlDialog({ prefix, control, reports, onClose }: Props): JSX
       ],
     } as const
   )[control];
+  const accepted = control === 'pause' ? [] : listAcceptedHalts(reports.groups);
   const submit = async () => {
+    const unseen =
+      control === 'pause' ? [] : listAcceptedHalts(await readGroups(prefix)).filter((id) => !accepted.includes(id));
+    if (unseen.length > 0) throw preconditionFailed(t('The configuration has changed. Review it and try again.'));
     const store = new ConsoleStore();
     await (control === 'pause' ? pauseRollouts(store, prefix, getAuthor()) : resumeRollouts(store, prefix, { force }));
     recheckHalts();
@@ -75,6 +85,9 @@ export function ControlDialog({ prefix, control, reports, onClose }: Props): JSX
         </p>
       ) : null}
       <p>{effect}</p>
+      {accepted.length === 0 ? null : (
+        <p class="warn">{t('Failing requests then no longer halt this change, so it can reach every instance.')}</p>
+      )}
       {control === 'pause' ? <UnpausableMembers groups={reports.groups} prefix={toText(prefix) ?? ''} /> : null}
       {unpaced.length === 0 ? null : (
         <p class="warn">

@@ -2,15 +2,14 @@
 import type { JSX } from 'preact';
 import { findReservedPrefix } from '../../../model/prefixes.ts';
 import { FormDialog } from '../../components/form-dialog.tsx';
-import { readFormText } from '../../components/form-fields.ts';
+import { REASON_LENGTH_MAX, readFormText } from '../../components/form-fields.ts';
 import { buildPublishCommands, ROSTERCTL_ONLY } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
-import { publishEdits } from '../../releases/publish.ts';
+import { publishCurrentValues } from '../../releases/publish.ts';
 import { loadConfiguration } from '../../releases/reader.ts';
 import { buildHref, navigate } from '../../routing/route.ts';
 import { type Bytes, fromText, toDisplayText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
-import { REASON_LENGTH_MAX } from './action-dialog.tsx';
 
 /** Returns the prefix with a trailing slash. */
 const readPrefixField = (form: FormData): Bytes => fromText(readFormText(form, 'prefix').replace(/\/*$/, '/'));
@@ -52,5 +51,5 @@ async function publishFirstRelease(prefix: Bytes, message: string): Promise<void
   if (configuration.kind !== 'unreleased' && !configuration.isDamaged) {
     throw preconditionFailed(t('{prefix} already has releases.', { prefix: toDisplayText(prefix) }));
   }
-  await publishEdits(configuration, new Map(), message);
+  await publishCurrentValues(configuration, message);
 }

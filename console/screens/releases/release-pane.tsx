@@ -1,6 +1,6 @@
 /** Compares one release with another and shows the progress of its canary. */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { applyChanges, getCurrentValues, planPromotion } from '../../../model/releases/plan.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
@@ -8,13 +8,13 @@ import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
 import type { Row } from '../../../model/rollout-status/rows.ts';
 import { Menu } from '../../components/menu.tsx';
+import { Differences } from '../../releases/differences.tsx';
 import { formatAuthor, formatKeys } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { readChangeAuthors } from '../../store/author.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatTime, t } from '../../text/text.ts';
-import { Differences } from './differences.tsx';
 import { formatNames } from './summary.ts';
 
 export interface ReleasePaneProps {
@@ -22,24 +22,38 @@ export interface ReleasePaneProps {
   readonly releases: readonly PastRelease[];
   readonly rows: readonly Row[];
   readonly selected: number;
+  /** Whether `releases` is complete. */
+  readonly isLoaded: boolean;
   /** The live keys; undefined until they are loaded. */
   readonly entries: Configuration['entries'] | undefined;
 }
 
-export function ReleasePane({ state, releases, rows, selected, entries }: ReleasePaneProps): JSX.Element {
+export function ReleasePane({ state, releases, rows, selected, entries, isLoaded }: ReleasePaneProps): JSX.Element {
   const { prefix } = state;
   const release = releases.find(({ number }) => number === selected);
-  if (release === undefined) return <section class="pad" />;
+  const pane = useRef<HTMLElement>(null);
+  const requested = route.value.query.get('release');
+  useEffect(() => {
+    if (requested !== null) pane.current?.firstElementChild?.scrollIntoView({ block: 'nearest' });
+  }, [requested, release === undefined]);
+  if (release === undefined) {
+    return (
+      <section class="pad">
+        {isLoaded ? <p class="soft">{t('Release {n} is missing or damaged.', { n: selected })}</p> : null}
+      </section>
+    );
+  }
   const against = Number(route.value.query.get('against') ?? release.record.on);
   const others = releases.filter(({ number }) => number !== selected);
   const isCanary = getCanaryRelease(state) === selected;
   const isLive = isCanary && !route.value.query.has('against');
   return (
-    <section class="pad" aria-label={t('Release {n}', { n: selected })}>
+    <section ref={pane} class="pad compared" aria-label={t('Release {n}', { n: selected })}>
       <Comparison
         key={`${selected} ${against}`}
         release={release}
         baseline={others.find(({ number }) => number === against)}
+        against={against}
         others={others}
         prefix={prefix}
         entries={isLive ? entries : undefined}
@@ -52,7 +66,9 @@ export function ReleasePane({ state, releases, rows, selected, entries }: Releas
 interface ComparisonProps {
   readonly prefix: string;
   readonly release: PastRelease;
-  /** Undefined if there is no baseline, in which case every key is new. */
+  /** The number of the baseline; 0 for a first release, in which every key is new. */
+  readonly against: number;
+  /** Undefined if there is no baseline, or it is not retained. */
   readonly baseline: PastRelease | undefined;
   readonly others: readonly PastRelease[];
   /** Compares the canary with these live keys instead of with `other`. */
@@ -70,9 +86,10 @@ function computeComparison({ prefix, release: { record }, baseline, entries }: C
 }
 
 function Comparison(props: ComparisonProps): JSX.Element {
-  const { prefix, release, baseline: other, others, entries } = props;
+  const { prefix, release, against, baseline: other, others, entries } = props;
   const { before, after, overridden } = useMemo(() => computeComparison(props), [release, other, entries]);
-  const baseline = other === undefined ? t('an empty configuration') : t('release {n}', { n: other.number });
+  const baseline = against === 0 ? t('an empty configuration') : t('release {n}', { n: against });
+  const isUnavailable = against !== 0 && other === undefined && entries === undefined;
   const keys = useMemo(() => diffKeys(before, after), [before, after]);
   const all = new Set([...before.keys(), ...after.keys()]).size;
   return (
@@ -87,7 +104,7 @@ function Comparison(props: ComparisonProps): JSX.Element {
               title={entries === undefined ? baseline : t('the current values')}
               label={
                 entries === undefined
-                  ? t('Compare with release {n}', { n: other?.number ?? 0 })
+                  ? t('Compare with release {n}', { n: against })
                   : t('Compare with the current values')
               }
               buttonClass="pick"
@@ -101,12 +118,16 @@ function Comparison(props: ComparisonProps): JSX.Element {
             </Menu>
           </>
         )}{' '}
-        <small>{t('{n} of {all} keys changed', { n: keys.length, all })}</small>
+        {isUnavailable ? null : <small>{t('{n} of {all} keys changed', { n: keys.length, all })}</small>}
       </h2>
       {overridden.length === 0 ? null : (
         <p>{t('Drift overrides the canary’s changes to {keys}.', { keys: formatKeys(overridden, prefix) })}</p>
       )}
-      <Differences before={before} after={after} prefix={prefix} keys={keys} />
+      {isUnavailable ? (
+        <p class="soft">{t('Release {n} is not available. Choose another release to compare with.', { n: against })}</p>
+      ) : (
+        <Differences before={before} after={after} prefix={prefix} keys={keys} />
+      )}
     </>
   );
 }

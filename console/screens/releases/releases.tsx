@@ -1,6 +1,6 @@
 /** The releases screen for a configuration: which instances run each release, diffs, and release actions. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { isRollbackTarget } from '../../../model/releases/failed-values.ts';
 import { findDrift } from '../../../model/releases/plan.ts';
 import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
@@ -9,9 +9,11 @@ import { judgeStableRelease } from '../../../model/rollout-status/failed-release
 import { ErrorMessage } from '../../components/error-message.tsx';
 import { Menu } from '../../components/menu.tsx';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
+import { areRolloutsKnown } from '../../fleet/rollouts.ts';
 import {
   configurations,
   configurationsMirror,
+  listStops,
   resolveState,
   watchConfigurations,
   watchReports,
@@ -39,11 +41,22 @@ export function Screen(): JSX.Element {
   useEffect(watchReports, []);
   const isListed = useOrphanedPrefixes() && configurationsMirror.state.value !== 'reading';
   const all = configurations.value;
-  const prefix = route.value.selected ?? (all.find(({ kind }) => kind === 'canary') ?? all[0])?.prefix;
+  // The default is chosen once, so that the screen does not move to another configuration under an open dialog.
+  const initial = useRef<Bytes>(undefined);
+  const { selected } = route.value;
+  if (selected !== undefined || !all.some((state) => state.prefix === initial.current)) initial.current = undefined;
+  if (selected === undefined && areRolloutsKnown.value && configurationsMirror.state.value !== 'reading') {
+    initial.current ??= (
+      all.find(({ prefix }) => listStops(prefix).length > 0) ??
+      all.find(({ kind }) => kind === 'canary') ??
+      all[0]
+    )?.prefix;
+  }
+  const prefix = selected ?? initial.current;
   if (prefix !== undefined) return <PrefixReleases key={prefix} prefix={prefix} />;
   return (
     <Frame>
-      {isListed ? <EmptyState /> : null}
+      {isListed && all.length === 0 ? <EmptyState /> : null}
       <UnreleasedRollouts prefix="" />
     </Frame>
   );
@@ -137,6 +150,7 @@ function PrefixMenu({ name, onNew }: { name: string; onNew: () => void }): JSX.E
       {configurations.value.map(({ prefix }) => (
         <a key={prefix} class="mono" href={buildHref('releases', prefix)} aria-current={toDisplayText(prefix) === name}>
           {toDisplayText(prefix)}
+          {listStops(prefix).length === 0 ? null : <small class="bad"> {t('Needs attention')}</small>}
         </a>
       ))}
       {writableRanges.value.length === 0 ? null : (
@@ -150,7 +164,7 @@ function PrefixMenu({ name, onNew }: { name: string; onNew: () => void }): JSX.E
 
 function Configuration({
   state,
-  loaded: { status, releases, outcomes, error },
+  loaded: { status, releases, isLoaded, outcomes, error },
 }: {
   state: ReleasedState;
   loaded: LoadedReleases;
@@ -208,7 +222,11 @@ function Configuration({
         />
         {error === undefined ? null : <ErrorMessage what={t('Failed to load releases.')} error={error} />}
       </section>
-      <Rollouts state={state} reports={reports} rollback={{ targets, ask: setRequest }} />
+      <Rollouts
+        state={state}
+        reports={reports}
+        rollback={releases.length === 0 ? undefined : { targets, ask: setRequest }}
+      />
       <UnreachableInstances prefix={prefix} reports={reports} />
       <InstancesByRelease groups={groupRows(state, rows)} all={rows.length} />
       <InstanceRows rows={rows} />
@@ -223,7 +241,14 @@ function Configuration({
             ask={setRequest}
           />
         </section>
-        <ReleasePane state={state} entries={entries} releases={releases} rows={rows} selected={chosen} />
+        <ReleasePane
+          state={state}
+          isLoaded={isLoaded}
+          entries={entries}
+          releases={releases}
+          rows={rows}
+          selected={chosen}
+        />
       </div>
       {request === undefined ? null : (
         <ActionDialog prefix={prefix} request={request} onClose={() => setRequest(undefined)} />

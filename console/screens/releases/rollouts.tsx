@@ -7,18 +7,18 @@ import { type GroupProgress, isRollingOut } from '../../../model/rollouts/progre
 import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { describePause, explainStops } from '../../fleet/rollout-text.ts';
 import { rollouts } from '../../fleet/rollouts.ts';
+import { usePause } from '../../releases/use-pause.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { type Control, ControlDialog, mayControl, UnpausableMembers } from './control-dialog.tsx';
 import { type Controls, type Rollback, StopActions } from './stop-actions.tsx';
-import { countUpdated } from './summary.ts';
-import { usePause } from './use-pause.ts';
+import { countUpdated, listTargetRows } from './summary.ts';
 import type { ReportsWithRows } from './use-rows.ts';
 
 interface Props {
   readonly state: ReleaseState;
   readonly reports: ReportsWithRows;
-  readonly rollback?: Rollback;
+  readonly rollback?: Rollback | undefined;
 }
 
 const needsAttention = (group: GroupProgress): boolean =>
@@ -63,7 +63,7 @@ export function Rollouts({ state, reports, rollback }: Props): JSX.Element {
             <Rollout
               key={`${group.prefix} ${group.group}`}
               group={group}
-              rows={rows.filter((row) => row.group === group)}
+              rows={listTargetRows(state, group, rows)}
               controls={{ state, rollback, ask: setControl }}
             />
           ))}

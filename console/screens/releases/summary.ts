@@ -1,7 +1,9 @@
 /** Groups a configuration's rows by release and summarizes them in a headline. */
-import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
+import { getCanaryRelease, type ReleasedState, type ReleaseState } from '../../../model/releases/state.ts';
 import { findCanaryFailure, type Subscriber } from '../../../model/releases/subscribers.ts';
-import type { Row } from '../../../model/rollout-status/rows.ts';
+import { isFinished, type Row } from '../../../model/rollout-status/rows.ts';
+import { isCanaryTrack } from '../../../model/rollouts/change.ts';
+import type { GroupProgress } from '../../../model/rollouts/progress.ts';
 import { buildPhrase, type Phrase } from '../../fleet/phrase.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
@@ -46,6 +48,17 @@ function classifyRelease(state: ReleasedState, release: number): SubscriberGroup
 }
 
 export const countUpdated = (rows: readonly Row[]): number => rows.filter(({ state }) => state === 'updated').length;
+
+/** The group's instances that its rollout is for. A canary's rollout is only for the canaries. */
+export function listTargetRows(state: ReleaseState, group: GroupProgress, rows: readonly Row[]): Row[] {
+  const own = rows.filter((row) => row.group === group);
+  if (state.kind !== 'canary') return own;
+  const isCanary = ({ subscriber, halts }: Row): boolean =>
+    subscriber?.due === state.canary.release ||
+    (halts ?? []).some(({ record }) => record && isCanaryTrack(record.change.track));
+  const canaries = own.filter(isCanary);
+  return canaries.length > 0 && own.every((row) => isCanary(row) || isFinished(row)) ? canaries : own;
+}
 
 export function isCanaryRejected(state: ReleasedState, subscribers: readonly Subscriber[]): boolean {
   return state.kind === 'canary' && findCanaryFailure(state, subscribers)?.kind === 'rejected';

@@ -17,6 +17,8 @@ export interface LoadedReleases {
   readonly status: ReleaseStatus | undefined;
   /** Newest first. */
   readonly releases: readonly PastRelease[];
+  /** Whether `releases` is complete and current. */
+  readonly isLoaded: boolean;
   /** Omits the stable release. */
   readonly outcomes: Outcomes;
   readonly error: unknown;
@@ -26,6 +28,7 @@ export function useReleases(prefix: Bytes): LoadedReleases {
   const [status, setStatus] = useState<ReleaseStatus>();
   const [releases, setReleases] = useState<readonly PastRelease[]>([]);
   const [outcomes, setOutcomes] = useState<Outcomes>(new Map());
+  const [loadedRevisions, setLoadedRevisions] = useState<string>();
   const [error, setError] = useState<unknown>();
   const { value: pairs } = configurationsMirror.pairs;
   const revisions = [formatConfigurationKey(prefix), formatCanaryKey(prefix)].map((key) => pairs.get(key)?.modRevision);
@@ -50,6 +53,7 @@ export function useReleases(prefix: Bytes): LoadedReleases {
       }
       if (isObsolete) return;
       setReleases(loaded);
+      setLoadedRevisions(revisions.join());
       setError(undefined);
     };
     load().catch((reason: unknown) => isObsolete || setError(reason));
@@ -57,7 +61,7 @@ export function useReleases(prefix: Bytes): LoadedReleases {
       isObsolete = true;
     };
   }, [prefix, ...revisions]);
-  return { status, releases, outcomes, error };
+  return { status, releases, isLoaded: loadedRevisions === revisions.join(), outcomes, error };
 }
 
 /**

@@ -1,42 +1,35 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { Confirm } from '../../components/confirm.tsx';
-import { type Bytes, fromText, prefixEnd } from '../../store/bytes.ts';
-import { formatDeleteRangeCommands } from '../../store/commands.ts';
-import { readPrefix } from '../../store/keys.ts';
-import { rpc } from '../../store/session.ts';
+import { fromText } from '../../store/bytes.ts';
+import { readAll } from '../../store/keys.ts';
+import { toDeletion } from '../../store/move-keys.ts';
+import type { ReviewedEdit } from '../../store/reviewed-edit.ts';
 import { pluralize, t } from '../../text/text.ts';
-import { ReasonInput, Tool, useTask } from './tool.tsx';
+import { WriteDialog } from '../../writes/write-dialog.tsx';
+import { Tool, useTask } from './tool.tsx';
 
-/** Keys deleted per request, so that no single change is too large. */
-const BATCH_SIZE = 1000;
+/** Keys per request. */
+const PAGE_SIZE = 5000;
 
 interface PendingDeletion {
   readonly text: string;
-  readonly keys: number;
+  readonly edits: readonly ReviewedEdit[];
 }
 
 export function DeletePrefix(): JSX.Element {
   const work = useTask();
   const [pending, setPending] = useState<PendingDeletion>();
-  const [deleteReason, setDeleteReason] = useState('');
   const submit = (event: Event) => {
     event.preventDefault();
     const text = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string;
-    work.run(async () => {
-      const { count: keys } = await readPrefix(fromText(text), { count_only: true });
-      if (keys === 0) return t('No keys match this prefix.');
-      setPending({ text, keys });
+    work.run(async (report) => {
+      const onRead = (n: number) => report(pluralize(n, '{n} key read', '{n} keys read'));
+      const { pairs } = await readAll(fromText(text), PAGE_SIZE, { keysOnly: true, onRead });
+      if (pairs.length === 0) return t('No keys match this prefix.');
+      setPending({ text, edits: pairs.map(toDeletion) });
       return '';
     });
   };
-  const remove = ({ text, keys }: PendingDeletion) =>
-    work.run(async (report) => {
-      const deleted = await deletePrefix(fromText(text), deleteReason, (n) =>
-        report(t('{n} of {all} deleted', { n, all: keys })),
-      );
-      return pluralize(deleted, '{n} key deleted', '{n} keys deleted');
-    });
   return (
     <Tool
       title={t('Delete keys')}
@@ -50,36 +43,16 @@ export function DeletePrefix(): JSX.Element {
         </button>
       </form>
       {pending === undefined ? null : (
-        <Confirm
-          title={pluralize(pending.keys, 'Delete {n} key?', 'Delete {n} keys?')}
+        <WriteDialog
+          isDestructive
+          title={pluralize(pending.edits.length, 'Delete {n} key?', 'Delete {n} keys?')}
           button={t('Delete')}
           typed={pending.text}
-          commands={() => formatDeleteRangeCommands(fromText(pending.text))}
-          onConfirm={() => remove(pending)}
+          edits={pending.edits}
+          onDone={() => work.run(async () => pluralize(pending.edits.length, '{n} key deleted', '{n} keys deleted'))}
           onClose={() => setPending(undefined)}
-        >
-          <p class="typed">
-            <ReasonInput onChange={setDeleteReason} />
-          </p>
-        </Confirm>
+        />
       )}
     </Tool>
   );
-}
-
-async function deletePrefix(prefix: Bytes, reason: string, onDeleted: (keys: number) => void): Promise<number> {
-  let total = 0;
-  for (;;) {
-    const { pairs, count: left } = await readPrefix(prefix, { limit: String(BATCH_SIZE), keys_only: true });
-    const last = pairs.at(-1);
-    if (last === undefined) return total;
-    const end = left > pairs.length ? `${last.key}\0` : prefixEnd(prefix);
-    const { deleted } = await rpc<{ deleted?: string }>(
-      'kv/deleterange',
-      { key: btoa(prefix), range_end: btoa(end) },
-      reason,
-    );
-    total += Number(deleted ?? 0);
-    onDeleted(total);
-  }
 }

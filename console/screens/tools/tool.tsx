@@ -2,10 +2,8 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { ErrorMessage, WriteError } from '../../components/error-message.tsx';
+import { REASON_LENGTH_MAX } from '../../components/form-fields.ts';
 import { t } from '../../text/text.ts';
-
-/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
-const REASON_LENGTH_MAX = 170;
 
 interface Task {
   readonly state: string;

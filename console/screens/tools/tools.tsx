@@ -3,24 +3,18 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../components/confirm.tsx';
 import { CopyAs } from '../../components/copy-as.tsx';
-import { fromText, toDisplayText } from '../../store/bytes.ts';
-import { formatCallCommands, type GatewayCall, joinCallCommands } from '../../store/call-commands.ts';
+import { fromText, toDisplayText, toText } from '../../store/bytes.ts';
+import { formatCallCommands, type GatewayCall } from '../../store/call-commands.ts';
 import { formatExportCommands } from '../../store/commands.ts';
 import { revision } from '../../store/live.ts';
 import { isRoot, readableRanges, writableRanges } from '../../store/permissions.ts';
 import { rpc } from '../../store/session.ts';
-import {
-  buildImportCalls,
-  exportPrefix,
-  type ImportPlan,
-  planImport,
-  readSnapshot,
-  runImport,
-} from '../../store/transfer.ts';
+import { exportPrefix, type ImportPlan, planImport, readSnapshot } from '../../store/transfer.ts';
 import { formatSize } from '../../text/quantities.ts';
 import { pluralize, t } from '../../text/text.ts';
+import { WriteDialog } from '../../writes/write-dialog.tsx';
 import { DeletePrefix } from './delete-prefix.tsx';
-import { ReasonInput, Tool, useTask } from './tool.tsx';
+import { Tool, useTask } from './tool.tsx';
 import { Transaction } from './transaction.tsx';
 import './tools.css';
 
@@ -71,7 +65,13 @@ function Export(): JSX.Element {
       work={work}
     >
       <form class="acts" onSubmit={submit}>
-        <input class="field mono" name="prefix" placeholder={t('all keys')} aria-label={t('Prefix')} />
+        <input
+          class="field mono"
+          name="prefix"
+          defaultValue={toText(readableRanges.value[0]?.prefix ?? '')}
+          placeholder={t('all keys')}
+          aria-label={t('Prefix')}
+        />
         <button type="submit" class="btn" disabled={work.busy}>
           {t('Export')}
         </button>
@@ -92,65 +92,68 @@ function downloadFile(content: Blob, name: string): void {
 /** Maximum number of keys listed in an import plan. */
 const LISTED_KEYS_MAX = 8;
 
+function describeImport({ edits, same }: ImportPlan): string {
+  const created = edits.filter(({ modRevision }) => modRevision === 0).length;
+  return t('{created} to create, {replaced} to overwrite, {same} unchanged.', {
+    created,
+    replaced: edits.length - created,
+    same,
+  });
+}
+
 function Import(): JSX.Element {
   const work = useTask();
   const [plan, setPlan] = useState<ImportPlan>();
-  const [reason, setReason] = useState('');
   const choose = (event: Event) => {
-    const [file] = (event.currentTarget as HTMLInputElement).files ?? [];
-    setPlan(undefined);
+    const input = event.currentTarget as HTMLInputElement;
+    const [file] = input.files ?? [];
     if (file === undefined) return;
-    work.run(async () => {
-      setPlan(await planImport(await file.arrayBuffer()));
+    work.run(async (report) => {
+      // Clearing the input lets the user select the same file again.
+      const bytes = await file.arrayBuffer().finally(() => (input.value = ''));
+      const found = await planImport(bytes, (n, all) => report(t('Compared {n} of {all} keys', { n, all })));
+      if (found.edits.length === 0) return describeImport(found);
+      setPlan(found);
       return '';
     });
   };
-  const changes = plan === undefined ? 0 : plan.create.length + plan.replace.length;
-  const start = () =>
-    work.run(async (report) => {
-      await runImport(plan!, reason, (n) => report(pluralize(n, '{n} key written', '{n} keys written')));
-      setPlan(undefined);
-      return pluralize(changes, '{n} key written', '{n} keys written');
-    });
   return (
     <Tool
       title={t('Import')}
       text={t('Import keys from a JSON file. You can review the changes before they are applied.')}
       work={work}
     >
-      <input type="file" accept="application/json,.json" aria-label={t('File to import')} onChange={choose} />
+      <input
+        type="file"
+        accept="application/json,.json"
+        aria-label={t('File to import')}
+        disabled={work.busy}
+        onChange={choose}
+      />
       {plan === undefined ? null : (
-        <>
-          <p>
-            {t('{created} to create, {replaced} to overwrite, {same} unchanged.', {
-              created: plan.create.length,
-              replaced: plan.replace.length,
-              same: plan.same,
-            })}
-          </p>
-          <ul class="mono">
-            {[
-              ...plan.create.map(({ key }) => `+ ${toDisplayText(key)}`),
-              ...plan.replace.map(({ key }) => `~ ${toDisplayText(key)}`),
-            ]
+        <WriteDialog
+          title={t('Import')}
+          button={pluralize(plan.edits.length, 'Import {n} key', 'Import {n} keys')}
+          edits={plan.edits}
+          conflict={t('A key has been modified since the preview. Select the file again.')}
+          onDone={() => work.run(async () => pluralize(plan.edits.length, '{n} key written', '{n} keys written'))}
+          onClose={() => setPlan(undefined)}
+        >
+          <p>{describeImport(plan)}</p>
+          <ul class="mono planned">
+            {plan.edits
+              .toSorted((a, b) => Number(b.modRevision > 0) - Number(a.modRevision > 0))
               .slice(0, LISTED_KEYS_MAX)
-              .map((line) => (
-                <li key={line} class="clip">
-                  {line}
+              .map(({ key, modRevision }) => (
+                <li key={key} class="clip">
+                  {modRevision === 0 ? '+' : '~'} {toDisplayText(key)}
                 </li>
               ))}
-            {changes > LISTED_KEYS_MAX ? (
-              <li class="soft">{t('and {n} more', { n: changes - LISTED_KEYS_MAX })}</li>
+            {plan.edits.length > LISTED_KEYS_MAX ? (
+              <li class="soft">{t('and {n} more', { n: plan.edits.length - LISTED_KEYS_MAX })}</li>
             ) : null}
           </ul>
-          <div class="acts">
-            <ReasonInput onChange={setReason} />
-            <button type="button" class="btn main" disabled={work.busy || changes === 0} onClick={start}>
-              {pluralize(changes, 'Import {n} key', 'Import {n} keys')}
-            </button>
-            <CopyAs commands={() => joinCallCommands(buildImportCalls(plan))} />
-          </div>
-        </>
+        </WriteDialog>
       )}
     </Tool>
   );

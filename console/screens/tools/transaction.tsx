@@ -38,7 +38,7 @@ export function Transaction(): JSX.Element {
   return (
     <Tool
       title={t('Transaction')}
-      text={t('Update several keys atomically if all conditions are met. Start each line with if, then or else.')}
+      text={`${t('Update several keys atomically if all conditions are met. Start each line with if, then or else.')} ${t('A transaction never publishes a release.')}`}
       work={work}
     >
       <form onSubmit={run}>

@@ -2,7 +2,7 @@
  * Watch state for a prefix: a ring buffer of the latest events, the event rate, and a pause that does not drop events.
  */
 import { signal } from '@preact/signals';
-import { type Bytes, prefixEnd, toDisplayText } from '../../store/bytes.ts';
+import { type Bytes, prefixEnd, toDisplayText, toLossyText } from '../../store/bytes.ts';
 import { type PairChange, revision, watch } from '../../store/live.ts';
 
 export interface ObservedChange extends PairChange {
@@ -138,7 +138,7 @@ const searchTextCache = new WeakMap<ObservedChange, string>();
 export function matchesQuery(event: ObservedChange, query: string): boolean {
   let text = searchTextCache.get(event);
   if (text === undefined) {
-    text = `${toDisplayText(event.pair.key)} ${event.pair.value}`.toLowerCase();
+    text = `${toDisplayText(event.pair.key)} ${toLossyText(event.pair.value)}`.toLowerCase();
     searchTextCache.set(event, text);
   }
   return text.includes(query);

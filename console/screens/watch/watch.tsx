@@ -6,7 +6,7 @@ import { CopyAs } from '../../components/copy-as.tsx';
 import { KeyName } from '../../components/name.tsx';
 import { useRowHeight, VirtualRows } from '../../components/rows.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
-import { fromText, toDisplayText, toText } from '../../store/bytes.ts';
+import { fromText, toDisplayText, toText, truncateBytes } from '../../store/bytes.ts';
 import { formatWatchCommands } from '../../store/commands.ts';
 import { readableRanges } from '../../store/permissions.ts';
 import { formatIsoTimeOrDate } from '../../text/quantities.ts';
@@ -200,7 +200,7 @@ function Row({ event }: { event: ObservedChange }): JSX.Element {
         </a>
       </span>
       <span class="mono soft clip" role="cell">
-        {isDeleted ? '' : toDisplayText(pair.value.slice(0, EXCERPT_LENGTH))}
+        {isDeleted ? '' : toDisplayText(truncateBytes(pair.value, EXCERPT_LENGTH))}
       </span>
       <span class="soft clip" role="cell">
         {authorship?.name ?? ''}

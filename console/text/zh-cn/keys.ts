@@ -36,7 +36,6 @@ export const keys: Readonly<Record<string, string>> = {
   Lease: '租约',
   'not set': '未设置',
   'The key has been modified since you opened it.': '此键在您打开后已被修改。',
-  'Failed to delete the key.': '删除键失败。',
   'Delete this key?': '删除此键？',
   'You can restore the key until its history is compacted.': '在历史被压缩之前可以恢复。',
   Format: '格式',
@@ -143,7 +142,4 @@ export const keys: Readonly<Record<string, string>> = {
   'Rename (delete the original keys)': '重命名（删除原键）',
   'Selections are limited to {n} keys.': '最多只能选择 {n} 个键。',
   'The destination overlaps the selected keys.': '目标与所选的键重叠。',
-  'A selected key was modified concurrently. No changes were made.': '所选的键已被并发修改，未做任何变更。',
-  'A selected key was modified concurrently. The operation stopped after {n} keys.':
-    '所选的键已被并发修改，操作在处理 {n} 个键后停止。',
 };

@@ -48,7 +48,6 @@ export const others: Readonly<Record<string, string>> = {
   'Delete {name}?': '删除 {name}？',
   Delete: '删除',
   'No keys match this prefix.': '没有匹配此前缀的键。',
-  '{n} of {all} deleted': '已删除 {n} / {all}',
   'Delete keys': '删除键',
   'Delete all keys under a prefix. You can review the number of keys before they are deleted.':
     '删除某个前缀下的所有键。删除前可以先确认键的数量。',

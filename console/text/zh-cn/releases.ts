@@ -120,8 +120,6 @@ export const releases: Readonly<Record<string, string>> = {
   'The value has changed.': '值已变更。',
   'Canary on {instances}': '在 {instances} 上灰度发布',
   '{label} ({n} instances)': '{label}（{n} 个实例）',
-  'Release {n} is in canary, so saving updates the key without publishing a release.':
-    '版本 {n} 正在灰度，因此保存只会更新此键，不会发布新版本。',
   'View canary': '查看灰度',
   'Save to {prefix} as': '保存到 {prefix}，方式为',
   'Key only (no release)': '仅保存键（不发布）',

@@ -5,12 +5,11 @@
 import type { KeyValue } from '../../../client/index.ts';
 import { type ByteString, toBase64, utf8ToText } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import { EXPORT_VERSION } from '../../../model/transfer/export-reader.ts';
 import { encodeJsonKey, formatShortHexId } from '../../output/text.ts';
 
-export const VERSION = 1;
-
 export function formatExportHeader(prefix: ByteString): string {
-  return `{\n  "rosterExport": ${VERSION},\n  "prefix": ${encodeKey(prefix)},\n  "keys": {`;
+  return `{\n  "rosterExport": ${EXPORT_VERSION},\n  "prefix": ${encodeKey(prefix)},\n  "keys": {`;
 }
 
 export const EXPORT_FOOTER = '\n  }\n}\n';

@@ -2,9 +2,9 @@
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
 import type { CanaryState } from '../../../model/releases/state.ts';
-import { findCanaryFailure } from '../../../model/releases/subscribers.ts';
 import type { Values } from '../../../model/releases/values.ts';
 import { readFailedValues } from '../../../model/rollout-status/failed-release.ts';
+import { findCanaryRejection } from '../../../model/rollout-status/warnings.ts';
 import { readIfPermitted } from '../../../model/store.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
 import { CommandError, type Context } from '../../context/context.ts';
@@ -36,12 +36,8 @@ export async function assertNotRejected(context: Context, state: CanaryState): P
   const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
   const progress = new ProgressReader(context.client, context.call);
   const groups = (await readIfPermitted(openStore(context), progress.read(state.prefix))) ?? [];
-  // An instance's report can lag behind the `config resume` that has ended its halt.
-  const resumed = groups.flatMap(({ halts, members }) =>
-    halts.length === 0 ? members.map(({ instance }) => instance) : [],
-  );
-  const failure = findCanaryFailure(state, subscribers?.filter(({ name }) => !resumed.includes(name)) ?? []);
-  if (failure?.kind !== 'rejected') return;
+  const failure = findCanaryRejection(state, subscribers ?? [], groups);
+  if (failure === undefined) return;
   const error = new CommandError(sanitizeForTerminal(`${failure.name} rejected this release: ${failure.why}`));
   error.hint = `run rosterctl config abort ${shellQuoteKey(state.prefix)}, or use --force to promote it`;
   throw error;

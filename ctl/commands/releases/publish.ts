@@ -38,6 +38,7 @@ import {
 } from '../../../model/releases/state.ts';
 import { hasSharedName, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { withFailedCanary, withFailedRelease } from '../../../model/rollout-status/failed-release.ts';
+import { findCanaryFinding } from '../../../model/rollout-status/warnings.ts';
 import { isCanaryTrack } from '../../../model/rollouts/change.ts';
 import { readPause } from '../../../model/rollouts/operations.ts';
 import { formatDisplayKey, shellQuoteKey } from '../../changes/change-format.ts';
@@ -286,16 +287,14 @@ async function advanceCanary(
   return { kind: 'canary', release, plan, selection, canaries, stable };
 }
 
-/** The instances that follow a promotion may fail too late for their own turns to halt it. */
 async function assertNoFinding(context: Context, prefix: string): Promise<void> {
   const groups = await new ProgressReader(context.client, context.call).read(prefix).catch(ignoreDenial);
-  for (const group of groups ?? []) {
-    const halt = group.halts.find(({ isFinding, record }) => isFinding && record && isCanaryTrack(record.change.track));
-    if (halt === undefined) continue;
-    const failure = new CommandError(sanitizeForTerminal(`the canary has halted: ${halt.instance} ${halt.reason}`));
-    failure.hint = `abort it, or run ${suggestResume(group)} before you promote it`;
-    throw failure;
-  }
+  const finding = findCanaryFinding(groups ?? []);
+  if (finding === undefined) return;
+  const { group, halt } = finding;
+  const failure = new CommandError(sanitizeForTerminal(`the canary has halted: ${halt.instance} ${halt.reason}`));
+  failure.hint = `abort it, or run ${suggestResume(group)} before you promote it`;
+  throw failure;
 }
 
 async function resolveSelector(

@@ -1,6 +1,7 @@
 /** Explains why a rollout has stopped or an instance keeps crashing, in the same words for every command. */
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import { listCauses } from '../../../model/rollout-status/causes.ts';
+import { isAcceptedByResume } from '../../../model/rollout-status/warnings.ts';
 import type { Pause } from '../../../model/rollouts/controls.ts';
 import {
   findBlockedMember,
@@ -57,7 +58,10 @@ export function explainHalt(group: GroupProgress, halt: ReportedHalt, state?: Re
       ...(isForeign
         ? formatDetail('For details', [formatConfigCommand('status', group.prefix)])
         : formatDetail('To undo', isRecovered ? [] : suggestUndo(state, causes))),
-      ...formatDetail('To continue', [suggestResume(group, halt), ...(halt.isFinding ? [ACCEPTANCE_NOTE] : [])]),
+      ...formatDetail('To continue', [
+        suggestResume(group, halt),
+        ...(isAcceptedByResume(halt) ? [ACCEPTANCE_NOTE] : []),
+      ]),
     ],
   };
 }

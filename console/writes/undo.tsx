@@ -3,57 +3,51 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { DiffView, useDiff } from '../components/diff-view.tsx';
 import { ErrorMessage } from '../components/error-message.tsx';
-import { FormDialog } from '../components/form-dialog.tsx';
+import { readChangePairs } from '../fleet/change-details.ts';
+import type { RecordedChange } from '../fleet/changes.ts';
+import { formatAuthorName } from '../fleet/problems.ts';
 import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
-import { formatDeleteCommands, formatSaveCommands } from '../store/commands.ts';
-import { deleteKey, type LeasePlan, planLease, saveKey } from '../store/save-key.ts';
-import { ResponseError } from '../store/session.ts';
+import { planLease } from '../store/lease-plan.ts';
+import type { ReviewedEdit } from '../store/reviewed-edit.ts';
 import { formatDayAndTime } from '../text/relative-time.ts';
 import { t } from '../text/text.ts';
-import { readChangePairs } from './change-details.ts';
-import type { RecordedChange } from './changes.ts';
-import { formatAuthorName } from './problems.ts';
-import type { UndoProps } from './undo-props.ts';
+import { WriteDialog } from './write-dialog.tsx';
 
 /** An undefined value means that the key did not exist. */
-interface UndoPlan extends LeasePlan {
+interface UndoPlan {
   readonly before: Bytes | undefined;
   readonly after: Bytes | undefined;
+  readonly edits: readonly ReviewedEdit[];
+  readonly losesLease: boolean;
 }
 
 async function planUndo(change: RecordedChange): Promise<UndoPlan> {
   const [before, after] = await readChangePairs(change);
-  return { before: before?.value, after: after?.value, ...(await planLease(before?.lease, after)) };
+  const { lease, losesLease } = await planLease(before?.lease, after);
+  const modRevision = change.type === 'delete' ? 0 : change.revision;
+  const edits = [{ key: change.key, modRevision, value: before?.value, lease }];
+  return { before: before?.value, after: after?.value, edits, losesLease };
 }
 
-/** Returns the revision that the key must still have, or 0 if it was deleted and must not exist. */
-const getExpectedRevision = ({ type, revision }: RecordedChange) => (type === 'delete' ? 0 : revision);
-
-export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
+export function Undo({ change, onClose }: { change: RecordedChange; onClose: () => void }): JSX.Element | null {
   const [plan, setPlan] = useState<UndoPlan>();
   const [error, setError] = useState<unknown>();
   useEffect(() => void planUndo(change).then(setPlan, setError), [change]);
   const title = t('Undo {name}’s change?', { name: formatAuthorName(change.author) });
   if (error !== undefined) return <FailureDialog title={title} error={error} onClose={onClose} />;
   if (plan === undefined) return null;
-  const { before, after, lease, losesLease } = plan;
+  const { before, after, edits, losesLease } = plan;
   const { key } = change;
-  const at = getExpectedRevision(change);
   const why =
     change.time === undefined ? t('Undo') : t('Undo the change from {time}', { time: formatDayAndTime(change.time) });
-  const run = async () => {
-    const { ok } = await (before === undefined ? deleteKey(key, at, why) : saveKey(key, before, at, why, lease));
-    if (!ok) throw new ResponseError(412, { error: t('The key has been modified since this change.') });
-  };
   return (
-    <FormDialog
+    <WriteDialog
       isDestructive={before === undefined || losesLease}
       title={title}
       button={losesLease ? t('Restore without lease') : t('Undo')}
-      commands={() =>
-        before === undefined ? formatDeleteCommands(key, at) : formatSaveCommands(key, before, at, '', lease)
-      }
-      onSubmit={run}
+      edits={edits}
+      defaultReason={why}
+      conflict={t('The key has been modified since this change.')}
       onClose={onClose}
     >
       <p class="named mono">{toDisplayText(key)}</p>
@@ -65,7 +59,7 @@ export function Undo({ change, onClose }: UndoProps): JSX.Element | null {
         </p>
       ) : null}
       <UndoPreview from={after} to={before} />
-    </FormDialog>
+    </WriteDialog>
   );
 }
 

@@ -2,10 +2,6 @@
  * Streaming JSON tokenizer that tracks each token's line and column for error messages. Accepts only strict JSON (RFC
  * 8259), with specific error messages for common extensions.
  */
-import { FileDecoder } from '../../../lib/files/decode-text.ts';
-import { toErrorMessage } from '../../../lib/log/log.ts';
-import { CommandError, Exit } from '../../context/context.ts';
-import { goQuote } from '../../input/go-text.ts';
 
 export interface SourcePosition {
   line: number;
@@ -18,6 +14,14 @@ export interface JsonToken extends SourcePosition {
   text: string;
 }
 
+export interface JsonSource {
+  /** Returns the next part of the text, or undefined at its end. `line` is for errors in the encoding. */
+  read(line: number): Promise<string | undefined>;
+  errorAt(position: SourcePosition, message: string): Error;
+  /** Quotes unexpected text for an error message. */
+  quote(text: string): string;
+}
+
 /** Far larger than any value that a store accepts. */
 const STRING_CHARACTERS_MAX = 256 * 1024 * 1024;
 
@@ -28,9 +32,7 @@ const COMMON_ERRORS: readonly [RegExp, string][] = [
 ];
 
 export class JsonTokenizer {
-  readonly #file: string;
-  readonly #chunks: AsyncIterator<Uint8Array, undefined>;
-  readonly #decoder = new FileDecoder();
+  readonly #source: JsonSource;
   #text = '';
   #offset = 0;
   #done = false;
@@ -38,13 +40,8 @@ export class JsonTokenizer {
   /** Offset of the start of the current line. Negative if it has already been discarded from the buffer. */
   #lineStart = 0;
 
-  constructor(file: string, chunks: AsyncIterable<Uint8Array>) {
-    this.#file = file;
-    this.#chunks = chunks[Symbol.asyncIterator]();
-  }
-
-  async close(): Promise<void> {
-    await this.#chunks.return?.();
+  constructor(source: JsonSource) {
+    this.#source = source;
   }
 
   async next(): Promise<JsonToken> {
@@ -61,12 +58,12 @@ export class JsonTokenizer {
     if (this.#text.length < this.#offset + 2) await this.#load();
     const rest = this.#text.slice(this.#offset, this.#offset + 2);
     const knownError = COMMON_ERRORS.find(([pattern]) => pattern.test(rest));
-    throw this.errorAt(this.#getPosition(), knownError?.[1] ?? `unexpected ${goQuote(word || character)}`);
+    throw this.errorAt(this.#getPosition(), knownError?.[1] ?? `unexpected ${this.#source.quote(word || character)}`);
   }
 
   /** Creates an error for the given position in the file. */
-  errorAt({ line, column }: SourcePosition, message: string): CommandError {
-    return new CommandError(`${this.#file}, line ${line}, column ${column}: ${message}`, Exit.INVALID_INPUT);
+  errorAt(position: SourcePosition, message: string): Error {
+    return this.#source.errorAt(position, message);
   }
 
   #getPosition(): SourcePosition {
@@ -99,15 +96,9 @@ export class JsonTokenizer {
   /** Appends the next chunk to the unconsumed input. Returns false at the end of the file. */
   async #load(): Promise<boolean> {
     if (this.#done) return false;
-    const { value = new Uint8Array(), done = false } = await this.#chunks.next();
-    this.#done = done;
-    let text: string;
-    try {
-      text = this.#decoder.decode(value, { stream: !done, firstLine: this.#line });
-    } catch (error) {
-      throw new CommandError(`${this.#file}, ${toErrorMessage(error)}`, Exit.INVALID_INPUT);
-    }
-    if (done) return false;
+    const text = await this.#source.read(this.#line);
+    this.#done = text === undefined;
+    if (text === undefined) return false;
     this.#text = this.#text.slice(this.#offset) + text;
     this.#lineStart -= this.#offset;
     this.#offset = 0;

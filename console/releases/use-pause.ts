@@ -1,10 +1,10 @@
 /** Watches whether a prefix is paused. */
 import { useEffect, useMemo } from 'preact/hooks';
-import { formatPauseKey } from '../../../model/releases/key-layout.ts';
-import { type Pause, parsePause } from '../../../model/rollouts/controls.ts';
-import { type Bytes, toText } from '../../store/bytes.ts';
-import { PairMirror } from '../../store/mirror.ts';
-import { listReadablePrefixes } from '../../store/permissions.ts';
+import { formatPauseKey } from '../../model/releases/key-layout.ts';
+import { type Pause, parsePause } from '../../model/rollouts/controls.ts';
+import { type Bytes, toText } from '../store/bytes.ts';
+import { PairMirror } from '../store/mirror.ts';
+import { listReadablePrefixes } from '../store/permissions.ts';
 
 /** Keys per request. */
 const PAGE_SIZE = 100;

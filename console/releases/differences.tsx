@@ -1,11 +1,12 @@
 /** Per-key diff between two releases. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { Values } from '../../../model/releases/values.ts';
-import { computeDiff } from '../../components/diff.ts';
-import { DiffLine } from '../../components/diff-view.tsx';
-import { type Bytes, toDisplayText, toText } from '../../store/bytes.ts';
-import { t } from '../../text/text.ts';
+import type { Values } from '../../model/releases/values.ts';
+import { computeDiff } from '../components/diff.ts';
+import { DiffLine } from '../components/diff-view.tsx';
+import { type Bytes, toDisplayText, toText } from '../store/bytes.ts';
+import { t } from '../text/text.ts';
+import './differences.css';
 
 /** Maximum number of keys to show diffs for. */
 const KEYS_MAX = 100;

@@ -1,0 +1,42 @@
+/** Changes to keys, and the warnings before a release action. */
+export const writes: Readonly<Record<string, string>> = {
+  '{key} has {size}, which exceeds the request size limit.': '{key} 的大小为 {size}，超过了请求大小限制。',
+  'Raise --max-request-bytes on the members, and try again.': '请调高各成员的 --max-request-bytes，然后重试。',
+  'The operation stopped after {n} of {all} keys.': '操作已中止：共 {all} 个键，已完成 {n} 个。',
+  'A key has been modified since you reviewed it.': '在您查看之后，有键已被修改。',
+  'You do not have permission to publish releases of {prefix}.': '您没有发布 {prefix} 的权限。',
+  'A release cannot delete every key of {prefix}.': '发布不能删除 {prefix} 的所有键。',
+  'A release cannot change the release records of {prefix}.': '发布不能修改 {prefix} 的发布记录。',
+  'A release requires a reason.': '发布必须填写原因。',
+  'Releases for all instances': '面向所有实例的发布',
+  'All instances get this change, including any canaries. It counts as drift.':
+    '所有实例（包括灰度实例）都会收到此更改。此更改计为漂移。',
+  'The release also includes the drift in {keys}.': '此次发布还包含 {keys} 的漂移。',
+  'Changed {n} of {all} keys. Keep this page open.': '已更改 {n}/{all} 个键。请保持此页面打开。',
+  'Replace your unsaved draft?': '替换未保存的草稿？',
+  'Replace draft': '替换草稿',
+  'syntax error on line {n}': '第 {n} 行有语法错误',
+  'Saving…': '正在保存…',
+  'View lease': '查看租约',
+  Rename: '重命名',
+  'New names:': '新名称：',
+  'Compared {n} of {all} keys': '已比较 {n}/{all} 个键',
+  'A key has been modified since the preview. Select the file again.': '预览之后有键已被修改。请重新选择文件。',
+  'The canary has halted: {name} {why}. Abort it, or resume it before you promote it.':
+    '灰度已停止：{name} {why}。请中止灰度，或先恢复再全量发布。',
+  '{name} rejected this release: {why}': '{name} 拒绝了此版本：{why}',
+  'The canary proves nothing: it changes no canary instance’s output.':
+    '此灰度无法验证任何内容：它没有改变任何灰度实例的输出。',
+  'No instance reports that it has run this release.': '没有实例报告运行过此版本。',
+  '{n} canary instances have not applied this release.': '{n} 个灰度实例尚未应用此版本。',
+  'Release {n} is an aborted canary, and has never been stable.': '版本 {n} 是已中止的灰度，从未成为稳定版本。',
+  'Release {n} has failed.': '版本 {n} 已失败。',
+  'Release {n} was not rolled out completely.': '版本 {n} 未完成滚动重启。',
+  'Promote although {failure}': '仍然全量发布，尽管 {failure}',
+  'Failing requests then no longer halt this change, so it can reach every instance.':
+    '此后请求失败将不再阻止此更改，它可能到达所有实例。',
+  'Release {n} is not available. Choose another release to compare with.': '版本 {n} 不可用。请选择其他版本进行比较。',
+  'View release {n}': '查看版本 {n}',
+  'Rolling out {name}': '正在滚动重启 {name}',
+  'A transaction never publishes a release.': '事务不会发布版本。',
+};
