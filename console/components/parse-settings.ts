@@ -6,7 +6,6 @@ import { jsonLanguage } from '@codemirror/lang-json';
 import { yamlLanguage } from '@codemirror/lang-yaml';
 import type { SyntaxNode } from '@lezer/common';
 import { parseToml, TomlDate } from '../../lib/formats/toml.ts';
-import { t } from '../text/text.ts';
 import type { ValueFormat } from './format.ts';
 
 /** Keyed by space-separated path, such as `paths /refund`. */
@@ -34,12 +33,12 @@ export function parseSettings(text: string, format: ValueFormat): Settings | und
   }
 }
 
-/** Finds syntax errors only. Longer texts are not checked. */
-export function findYamlError(text: string): string | undefined {
+/** Returns the line of the first syntax error. Longer texts are not checked. */
+export function findYamlErrorLine(text: string): number | undefined {
   if (text.length > TEXT_LENGTH_MAX) return undefined;
   const cursor = yamlLanguage.parser.parse(text).cursor();
   while (cursor.next()) {
-    if (cursor.type.isError) return t('syntax error on line {n}', { n: text.slice(0, cursor.from).split('\n').length });
+    if (cursor.type.isError) return text.slice(0, cursor.from).split('\n').length;
   }
   return undefined;
 }

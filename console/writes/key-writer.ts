@@ -137,7 +137,8 @@ export async function writeEdits(
       const guards = listGuards(conditions).filter(({ key }) => !exempt.has(key) && context.mayReadKey(key));
       if (!(await context.store.commit({ conditions: [...conditions, ...guards].slice(0, OPERATIONS_MAX), writes })))
         throw new WriteRejection('key-changed');
-      onProgress((written += writes.length));
+      written += writes.length;
+      onProgress(written);
     };
     const batcher = new TransactionBatcher(getBatchSize(part), 1, send, context.limitErrors);
     await batcher.add(part.map(toItem));
@@ -150,7 +151,8 @@ export async function writeEdits(
   await writeDirectly(direct.filter((edit) => !isDeletion(edit)));
   for (const { configuration, changes } of releases.toSorted((a, b) => rank(a) - rank(b))) {
     await context.publish(configuration, changes, selector);
-    onProgress((written += changes.length));
+    written += changes.length;
+    onProgress(written);
   }
   await writeDirectly(direct.filter(isDeletion));
 }

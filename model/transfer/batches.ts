@@ -28,9 +28,10 @@ export interface LimitErrors {
 export function findBatchEnd(items: readonly BatchItem[], start: number, opsMax: number, bytesMax: number): number {
   let bytes = 0;
   let end = start;
-  for (; end < items.length && end - start < opsMax; end++) {
-    bytes += items[end]!.bytes;
-    if (end > start && (bytes > bytesMax || items[end]!.reason !== items[start]!.reason)) break;
+  for (const item of items.slice(start, start + opsMax)) {
+    bytes += item.bytes;
+    if (end > start && (bytes > bytesMax || item.reason !== items[start]?.reason)) break;
+    end++;
   }
   return end;
 }
@@ -101,7 +102,8 @@ export class TransactionBatcher<T extends BatchItem> {
     } catch (error) {
       const limit = this.#errors.findLimit(error);
       if (limit === undefined) throw error;
-      if (batch.length === 1) throw limit === 'bytes' ? this.#errors.describeOversized(batch[0]!, error) : error;
+      const [only] = batch;
+      if (only && batch.length === 1) throw limit === 'bytes' ? this.#errors.describeOversized(only, error) : error;
       const half = Math.ceil(batch.length / 2);
       if (limit === 'operations') this.#opsMax = Math.min(this.#opsMax, half);
       else this.#bytesMax = Math.min(this.#bytesMax, batch.reduce((sum, { bytes }) => sum + bytes, 0) / 2);

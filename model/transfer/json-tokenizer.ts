@@ -46,7 +46,7 @@ export class JsonTokenizer {
 
   async next(): Promise<JsonToken> {
     while (!this.#skipWhitespace()) if (!(await this.#load())) return this.#consumeToken('end', 0);
-    const character = this.#text[this.#offset]!;
+    const character = this.#text.charAt(this.#offset);
     if ('{}[]:,'.includes(character)) return this.#consumeToken(character as JsonToken['kind'], 1);
     if (character === '"') return this.#readString();
     let length = 0;

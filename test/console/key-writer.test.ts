@@ -219,9 +219,9 @@ it('rejects a release that would empty its configuration', async () => {
   await expect(writeEdits(context, { edits, audience: 'everyone', reviewed })).rejects.toMatchObject({ kind: 'empty' });
 });
 
-it('keeps a draft until its text is stored, and rebases it only onto its own save', () => {
+it('keeps a draft until its text is stored, and rebases it only onto its own save', async () => {
   const text = fc.constantFrom('a', 'b', 'c');
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.option(text, { nil: undefined }), text, (typed, sent, stored) => {
       const draft: DraftOf<{ modRevision: number }> = {
         text: typed,

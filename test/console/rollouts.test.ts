@@ -371,4 +371,55 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await page.goto(url('nodes'));
     await page.getByRole('row', { name: /app-1 .*Drained until you run rosterctl node resume app-1/ }).waitFor();
   });
+
+  it('leads to a canary that failing requests have halted, counts only the canaries, and warns before a resume', async () => {
+    const prefix = '/config/zoo/';
+    const zoo = { prefix, group: 'zoo' };
+    const previous = await publish(prefix, 1);
+    const report = async (instance: string, fields: Partial<RolloutMember>) => {
+      const member = {
+        ...zoo,
+        instance,
+        state: 'current',
+        availability: 'serving',
+        stamps: previous.stamps,
+        release: 1,
+        runs: 1,
+        ...fields,
+      } as const;
+      await put({
+        [formatGroupPrefix(zoo) + SECTIONS.members + instance]: formatRecord(member),
+        [SUBSCRIBERS_PREFIX + prefix + instance]: JSON.stringify({
+          runs: 1,
+          labels: {},
+          process: instance,
+          node: instance,
+        }),
+      });
+    };
+    for (const instance of ['zoo-1', 'zoo-2', 'zoo-3']) await report(instance, {});
+    expect(await ctl('config', 'publish', prefix, 'pool=0', '--canary', 'instance=zoo-1', '-m', 'bad')).toMatchObject({
+      code: 0,
+    });
+    await report('zoo-1', { state: 'halted', release: 2 });
+    const change = { ...previous, track: 'track-canary', releases: { [prefix]: 2 } };
+    const halt = { id: 'halt-zoo', instance: 'zoo-1', change, previous, reason: 'fails requests', isFinding: true };
+    await put({ [`${formatGroupPrefix(zoo)}${SECTIONS.halts}${change.track}`]: formatRecord(halt) });
+
+    await page.goto(url(`keys/${prefix}pool`));
+    await page.getByRole('region', { name: 'Latest change' }).getByText('The rollout of zoo is halted').waitFor();
+    await page.getByRole('link', { name: 'View canary' }).click();
+    await waitForRolloutText('0 of 1 instances updated');
+    await page.getByRole('button', { name: prefix }).click();
+    await page.getByRole('link', { name: `${prefix} Needs attention` }).waitFor();
+    await page.keyboard.press('Escape');
+    await button('Promote…').click();
+    await page.getByRole('dialog').getByText('The canary has halted: zoo-1 fails requests.').waitFor();
+    expect(await button('Promote').isDisabled()).toBe(true);
+    await button('Cancel').click();
+    await button('Resume…').click();
+    await page.getByRole('dialog').getByText('Failing requests then no longer halt this change').waitFor();
+    await confirm('Resume');
+    await page.getByRole('heading', { name: 'The rollout of zoo is halted' }).waitFor({ state: 'detached' });
+  });
 });

@@ -182,6 +182,65 @@ describe.skipIf(chromiumPath === undefined)('writes from the console', () => {
     await page.getByText('Release 99 is missing or damaged.').waitFor();
   });
 
+  it('shows the comparison next to a release in a long history', async () => {
+    for (let pool = 1; pool <= 30; pool++)
+      await ctl('config', 'publish', '/config/long/', `pool=${pool}`, '-m', `Pool ${pool}`);
+    await page.goto(url('releases//config/long/'));
+    await page
+      .getByRole('row', { name: /Pool 2\b/ })
+      .getByRole('link')
+      .first()
+      .click();
+    const heading = page.getByRole('heading', { name: /^Release 2 compared/ });
+    await expect.poll(async () => (await heading.boundingBox())!.y).toSatisfy((y: number) => y >= 0 && y < 700);
+  });
+
+  it('deletes only the keys that it has counted, and forgets the reason afterward', async () => {
+    const remove = async (prefix: string, prepare: () => Promise<unknown>) => {
+      await client.put(`${prefix}old`, '1');
+      await page.getByRole('region', { name: 'Delete keys' }).getByLabel('Prefix').fill(prefix);
+      await button('Delete…').click();
+      await page.getByLabel(`Type ${prefix} to confirm`).fill(prefix);
+      await prepare();
+      await button('Delete').click();
+      await dialog().waitFor({ state: 'detached' });
+    };
+    await page.goto(url('tools'));
+    await remove('/first/', () => dialog().getByLabel('Reason').fill('TICKET-1'));
+    await remove('/second/', () => client.put('/second/new', '1'));
+    expect([await client.get('/second/old'), await client.get('/second/new')]).toEqual([undefined, '1']);
+    expect(await ctl('history', '/first/old')).toContain('TICKET-1');
+    expect(await ctl('history', '/second/old')).not.toContain('TICKET-1');
+  });
+
+  it('replaces a role’s permission for the same keys', async () => {
+    await page.goto(url('access'));
+    await button('New role…').click();
+    await dialog().getByLabel('Name', { exact: true }).fill('editor');
+    await dialog().getByLabel('Keys', { exact: true }).fill('/app/');
+    await button('Add role').click();
+    await page.getByText('Read/write /app/').waitFor();
+    await page
+      .getByRole('region', { name: 'Roles' })
+      .getByRole('button', { name: /editor/ })
+      .click();
+    await dialog()
+      .getByRole('group', { name: 'Add permission' })
+      .getByLabel('Permission')
+      .selectOption({ label: 'Read' });
+    await dialog().getByLabel('Keys', { exact: true }).fill('/app/');
+    await button('Save').click();
+    await page.getByRole('region', { name: 'Roles' }).getByText('Read /app/').waitFor();
+  });
+
+  it('keeps the View menu open to show that a time has no history', async () => {
+    await page.goto(url('keys'));
+    await button('View').click();
+    await page.locator('form.at').getByRole('button', { name: 'Apply' }).click();
+    await page.getByText('History is available only from').waitFor();
+    await page.keyboard.press('Escape');
+  });
+
   it('imports its export byte for byte, and copies it, with large values, large numbers and binary values', async () => {
     for (let i = 0; i < 40; i++) await client.put(`/big/${i}`, `${i}é\r\n`.padEnd(54_000, 'x'));
     await client.put('/big/number', '12345678901234567890');
@@ -203,13 +262,10 @@ describe.skipIf(chromiumPath === undefined)('writes from the console', () => {
     await page.getByText('44 keys written').waitFor();
     expect(await ctl('export', '--prefix', '/big/')).toBe(original);
 
-    await openKey('/big/number');
+    await page.goto(url('keys'));
     await button('View').click();
     await button('Select keys…').click();
-    await page
-      .getByRole('treeitem', { name: /^big\// })
-      .locator('.box')
-      .click();
+    await page.getByRole('treeitem', { name: '/big/' }).locator('.box').click();
     await button('Copy or rename…').click();
     await dialog().getByLabel('To', { exact: true }).fill('/copy');
     await button('Copy').click();

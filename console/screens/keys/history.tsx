@@ -8,7 +8,7 @@ import type { Bytes } from '../../store/bytes.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { pluralize, t } from '../../text/text.ts';
 import { findVersionAt, type KeyVersion, type OpenKey } from './open-key.ts';
-import { buildKeyUrl } from './tree-model.ts';
+import { buildKeyUrl, pointInTime } from './tree-model.ts';
 
 /** Values above this size are not compared in the list. */
 const COMPARED_SIZE_MAX = 50_000;
@@ -69,7 +69,7 @@ interface EntryProps {
 
 function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.Element {
   const { revision, type, author, token, time, reason, created } = version.change;
-  const href = buildKeyUrl(open.key, isLatest && type === 'put' ? {} : { rev: revision });
+  const href = buildKeyUrl(open.key, isLatest && type === 'put' && pointInTime.value === '' ? {} : { rev: revision });
   return (
     <li class={isCurrent ? 'on' : undefined}>
       <a href={href} aria-current={isCurrent ? 'true' : undefined}>

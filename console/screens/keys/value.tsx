@@ -12,7 +12,7 @@ import {
   toEditorText,
   type ValueFormat,
 } from '../../components/format.ts';
-import { findYamlError } from '../../components/parse-settings.ts';
+import { findYamlErrorLine } from '../../components/parse-settings.ts';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { reconcileDraft } from '../../store/draft.ts';
 import { planLease } from '../../store/lease-plan.ts';
@@ -203,7 +203,8 @@ function useFormat({ key, pair, versions }: OpenKey): ValueFormat {
 function findSyntaxError(text: string, format: ValueFormat): string | undefined {
   if (text === '') return undefined;
   if (format === 'json') return findJsonError(text);
-  if (format === 'yaml') return findYamlError(text);
+  const line = format === 'yaml' ? findYamlErrorLine(text) : undefined;
+  if (line !== undefined) return t('syntax error on line {n}', { n: line });
   return format === 'hex' && fromEditorText(text, format) === undefined
     ? t('expected pairs of hexadecimal digits')
     : undefined;

@@ -7,6 +7,7 @@ import { PhraseText } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
 import { buildHref } from '../../routing/route.ts';
 import type { Cluster, ClusterMember } from '../../store/cluster.ts';
+import { isRoot } from '../../store/permissions.ts';
 import { mayChange } from '../../store/session.ts';
 import { formatDuration, formatSize } from '../../text/quantities.ts';
 import { formatNumber, t } from '../../text/text.ts';
@@ -44,7 +45,7 @@ function ClusterDetails({ cluster: { members, store, samples } }: { cluster: Clu
       <section class="part">
         <h2>{t('Members')}</h2>
         <Members members={members} />
-        {mayChange() ? (
+        {mayChange() && isRoot() ? (
           <button
             type="button"
             class="link"

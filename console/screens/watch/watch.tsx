@@ -8,6 +8,7 @@ import { useRowHeight, VirtualRows } from '../../components/rows.tsx';
 import { buildHref, navigate, route } from '../../routing/route.ts';
 import { fromText, toDisplayText, toText, truncateBytes } from '../../store/bytes.ts';
 import { formatWatchCommands } from '../../store/commands.ts';
+import { revision } from '../../store/live.ts';
 import { readableRanges } from '../../store/permissions.ts';
 import { formatIsoTimeOrDate } from '../../text/quantities.ts';
 import { formatNumber, formatTime, pluralize, t } from '../../text/text.ts';
@@ -138,6 +139,8 @@ function Headline(): JSX.Element {
     changes: pluralize(totalCount.value, '{n} change', '{n} changes'),
     keys: prefix.value === '' ? t('all keys') : toDisplayText(prefix.value),
   };
+  if ((requestedRevision.value ?? 0) > revision.value && totalCount.value === 0)
+    return <>{t('Waiting for revision {n}', { n: requestedRevision.value! })}</>;
   if (!isCaughtUp.value && totalCount.value === 0) return <>{t('Loading…')}</>;
   if (paused.value) {
     return (

@@ -16,6 +16,7 @@ export const writes: Readonly<Record<string, string>> = {
   'Replace your unsaved draft?': '替换未保存的草稿？',
   'Replace draft': '替换草稿',
   'syntax error on line {n}': '第 {n} 行有语法错误',
+  'Waiting for revision {n}': '正在等待修订版本 {n}',
   'Saving…': '正在保存…',
   'View lease': '查看租约',
   Rename: '重命名',
