@@ -421,5 +421,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     await page.getByRole('dialog').getByText('Failing requests then no longer halt this change').waitFor();
     await confirm('Resume');
     await page.getByRole('heading', { name: 'The rollout of zoo is halted' }).waitFor({ state: 'detached' });
+    await put(buildInstanceKeys('zoo', 'zoo-1', { state: 'failing' }));
+    await page.getByRole('region', { name: 'Status' }).getByRole('link', { name: 'zoo is down.' }).waitFor();
   });
 });

@@ -27,6 +27,7 @@ import { ActionDialog, type ReleaseActionRequest } from './action-dialog.tsx';
 import { FirstRelease } from './first-release.tsx';
 import { InstanceRows } from './instance-rows.tsx';
 import { InstancesByRelease } from './instances-by-release.tsx';
+import { ReaderProblems } from './reader-problems.tsx';
 import { ReleaseList } from './release-list.tsx';
 import { ReleasePane } from './release-pane.tsx';
 import { Rollouts } from './rollouts.tsx';
@@ -193,6 +194,7 @@ function Configuration({
         <h1>
           <PhraseText phrase={summarize(state, rows, findRelease(canary)?.time)} />
         </h1>
+        <ReaderProblems subscribers={subscribers} groups={groups} />
         {isDamaged ? (
           <p>
             <span class="bad">
