@@ -10,7 +10,7 @@ import {
 import type { Fleet } from './fleet.ts';
 import { DEFAULT_ROOTS, type FleetRecord } from './records.ts';
 import { addFindings, isAccepted, type JudgedRoute } from './route-findings.ts';
-import { buildRouteStatuses } from './route-status.ts';
+import { buildRouteStatuses, type RouteSources } from './route-status.ts';
 import type { Traffic } from './traffic.ts';
 
 export interface ListedRoute extends JudgedRoute {
@@ -30,20 +30,26 @@ export interface RouteRecords {
   readonly nowMs: number;
 }
 
-/** A route's status depends on all services, even if `only` selects one. */
-export function listRoutes(sources: RouteRecords & Fleet, only?: string): ListedRoute[] {
-  const { services, nodes, traffic, wasRead, nowMs } = sources;
-  const { verdicts, findings } = traffic;
-  const records = sources.records.flatMap((part) =>
+export function toRouteSources({ services, nodes, records: all, traffic, wasRead }: RouteRecords & Fleet): RouteSources {
+  const records = all.flatMap((part) =>
     part.kind !== 'instance' || part.record instanceof InvalidRecord ? [] : { ...part.record, created: part.created },
   );
-  const files = sources.records.filter((part) => part.kind === 'file');
+  const files = all.filter((part) => part.kind === 'file');
   const [hasAllServices, hasAllFiles] = [DEFAULT_ROOTS.every(wasRead), wasRead(PUBLISHED_PREFIX)];
+  return { services, nodes, records, files, hasAllServices, hasAllFiles, verdicts: traffic.verdicts };
+}
+
+/** A route's status depends on all services, even if `only` selects one. */
+export function listRoutes(records: RouteRecords & Fleet, only?: string): ListedRoute[] {
+  const sources = toRouteSources(records);
+  const { files, nodes, hasAllFiles } = sources;
+  const { nowMs, traffic } = records;
+  const { verdicts, findings } = traffic;
   const findCertificate = createCertificateFinder(
     buildCertificateStatuses({ files, nodes, hasAllFiles, verdicts, nowMs }),
   );
   const reported = new Set(verdicts.flatMap((each) => (each.certificates === undefined ? [] : each.service)));
-  const statuses = buildRouteStatuses({ services, nodes, records, files, hasAllServices, hasAllFiles, verdicts }, only);
+  const statuses = buildRouteStatuses(sources, only);
   return addFindings(statuses, findings).map((route) => {
     if (!isAccepted(route) || extractHost(route.route) === '') return route;
     const certificate = findCertificate(route.route);

@@ -5,7 +5,7 @@ import { isOneOf } from '../json.ts';
 import { collectClaims, declaresRoutes, type RoutedInstance, type RouteProblem } from '../routes/claims.ts';
 import { formatRoute, formatVariant, parseRoute, parseRouteOrPlaceholder } from '../routes/route.ts';
 import { arrangeSites } from '../routes/sites.ts';
-import { buildRouteTable, isPlaceholder, type RouteTable } from '../routes/table.ts';
+import { buildRouteTable, isPlaceholder, type RouteOwners, type RouteTable } from '../routes/table.ts';
 import { REPORTED_OWNERS_MAX, type RoutingReport } from '../routing-report.ts';
 import type { ServiceState } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
@@ -94,7 +94,7 @@ type Finding = Declaration & { readonly state: RouteState; readonly reason?: str
 type RendererFinding = Finding & { readonly renderer: string };
 
 /** Instances share a route although they differ in some options. */
-function formatId({ route: text, service }: Declaration): string {
+export function formatId({ route: text, service }: Declaration): string {
   const route = text.includes(':') ? parseRoute(text) : undefined;
   return JSON.stringify([service, route === undefined || route instanceof InvalidRecord ? text : formatVariant(route)]);
 }
@@ -170,7 +170,7 @@ function collectFindings(
   only: string | undefined,
 ): RendererFinding[] {
   const records = groupBy(sources.records, ({ instance }) => instance.name);
-  const instances = new Map([...records].map(([name, own]) => [name, listRoutedInstances(own)]));
+  const instances = groupRoutedInstances(sources.records);
   // Most renderers report the same, so each distinct report is evaluated once.
   const evaluations = new Map<string, Finding[]>();
   return renderers.flatMap(({ name = '', routing, findDoubt }) => {
@@ -243,26 +243,38 @@ export function mayHaveRoutes(
   );
 }
 
-function listRoutedInstances(records: RouteSources['records']): RoutedInstance[] {
-  return records.flatMap(({ instance, created }) => (declaresRoutes(instance) ? { ...instance, created } : []));
+/** By service. */
+export function groupRoutedInstances(records: RouteSources['records']): Map<string, RoutedInstance[]> {
+  const all = records.flatMap(({ instance, created }) => (declaresRoutes(instance) ? { ...instance, created } : []));
+  return groupBy(all, ({ name }) => name);
+}
+
+/** Returns the IDs of the service's instances that declare the route. */
+export function listDeclarers(service: ServiceStatus, status: Declaration): string[] {
+  const id = formatId(status);
+  return service.instances.flatMap((each) => (listDeclarationIds(each).has(id) ? each.id : []));
+}
+
+function listDeclarationIds({ name, instance }: ServiceStatus['instances'][number]): Set<string> {
+  if (instance?.routes === undefined) return new Set();
+  const { claims, problems } = collectClaims(name, [{ ...instance, created: 0 }], PERMISSIVE_ROUTING.policy);
+  const routes = [...claims.map(({ route }) => formatRoute(route)), ...problems.map(({ route }) => route)];
+  return new Set(routes.map((route) => formatId({ route, service: name })));
 }
 
 /** Returns the states of the instances that make each declaration. */
 function groupDeclarers(services: readonly ServiceStatus[]): Map<string, InstanceState[]> {
   const states = new Map<string, InstanceState[]>();
-  for (const { name, instance, state } of services.flatMap(({ instances }) => instances)) {
-    if (instance?.routes === undefined) continue;
-    const { claims, problems } = collectClaims(name, [{ ...instance, created: 0 }], PERMISSIVE_ROUTING.policy);
-    const routes = [...claims.map(({ route }) => formatRoute(route)), ...problems.map(({ route }) => route)];
-    for (const id of new Set(routes.map((route) => formatId({ route, service: name })))) append(states, id, state);
-  }
+  for (const each of services.flatMap(({ instances }) => instances))
+    for (const id of listDeclarationIds(each)) append(states, id, each.state);
   return states;
 }
 
-function evaluateRouting(
+/** Rebuilds the table of the renderer that reports `routing`. */
+export function buildReportedTable(
   routing: RoutingReport,
   registered: ReadonlyMap<string, readonly RoutedInstance[]>,
-): Finding[] {
+): RouteTable {
   const { policy, held, taken } = routing;
   const heldByService = groupBy(held, ({ service }) => service);
   const claims = [...new Set([...registered.keys(), ...heldByService.keys()])].map((name) => {
@@ -273,8 +285,17 @@ function evaluateRouting(
     const route = parseRouteOrPlaceholder(text);
     return route === undefined ? [] : { route, service };
   });
-  const owners = new Map(routing.owners?.map((owner) => [owner.route, owner]));
-  const table = buildRouteTable(claims, policy, retained, owners);
+  return buildRouteTable(claims, policy, retained, indexOwners(routing));
+}
+
+const indexOwners = ({ owners }: RoutingReport): RouteOwners => new Map(owners?.map((owner) => [owner.route, owner]));
+
+function evaluateRouting(
+  routing: RoutingReport,
+  registered: ReadonlyMap<string, readonly RoutedInstance[]>,
+): Finding[] {
+  const { policy } = routing;
+  const [table, owners] = [buildReportedTable(routing, registered), indexOwners(routing)];
   const findings = describeTable(
     { routes: table.routes, problems: [...table.problems, ...arrangeSites(table, policy).problems] },
     routing,
@@ -333,5 +354,6 @@ function describeOutage(instances: readonly RoutedInstance[]): string {
  * than any other instance and has an address that every policy accepts.
  */
 function createHeldStandIn(route: string): RoutedInstance {
-  return { id: '', ip: '192.0.2.1', port: 1, protocol: 'tcp', state: 'up', weight: 1, routes: [route], created: 0 };
+  const address = { ip: '192.0.2.1', port: 1, protocol: 'tcp' } as const;
+  return { id: '', ...address, state: 'up', weight: 1, routes: [route], created: 0, held: true };
 }

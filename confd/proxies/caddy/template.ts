@@ -1,11 +1,10 @@
 /** The built-in template for Caddy, which is its whole Caddyfile. */
+import { DOT_SEGMENT, UNREADABLE_PATH } from '../../../model/routes/path-patterns.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
 import { ACME_PATTERN, TOKEN_PATTERN, VALIDATION_PATHS } from '../common/challenge.ts';
-import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
-  DOT_SEGMENT,
   formatHttpsPort,
   HEADER,
   LOOP,

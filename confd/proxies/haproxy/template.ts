@@ -1,12 +1,11 @@
 /** The built-in template for HAProxy, which is its whole configuration. */
+import { DOT_SEGMENT, UNREADABLE_PATH } from '../../../model/routes/path-patterns.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
 import { ACME_PATTERN, TOKEN_PATTERN, VALIDATION_PATHS } from '../common/challenge.ts';
-import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
   ATTEMPTS_MAX,
-  DOT_SEGMENT,
   formatHttpsPort,
   HEADER,
   LOOP,

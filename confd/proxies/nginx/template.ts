@@ -1,15 +1,14 @@
 /** The built-in template for nginx. It fills the `http` block, which it may share with hand-written sites. */
 import { dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
+import { DOT_SEGMENT, UNREADABLE_PATH } from '../../../model/routes/path-patterns.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { escapeDots } from '../../routes/site-view.ts';
 import { isAtLeast } from '../common/build.ts';
 import { ACME_PATTERN, TOKEN_PATTERN, VALIDATION_PATHS } from '../common/challenge.ts';
-import { UNREADABLE_PATH } from '../common/guards.ts';
 import {
   ACME_PATH,
   ATTEMPTS_MAX,
-  DOT_SEGMENT,
   formatHttpsPort,
   HEADER,
   LOOP,

@@ -4,12 +4,14 @@ import { computed } from '@preact/signals';
 import type { CertificateStatus } from '../../../model/fleet/certificate-status.ts';
 import { type JudgedRoute, listShownOutcomes } from '../../../model/fleet/route-findings.ts';
 import { ROUTE_STATE_LABELS, type RouteState } from '../../../model/fleet/route-status.ts';
-import { parseRouteOrPlaceholder, type Route } from '../../../model/routes/route.ts';
+import { answerUrl, isSelected, type UrlAnswers } from '../../../model/fleet/url-answers.ts';
+import { parseRequestUrl, type RouteRequest } from '../../../model/routes/match.ts';
+import { isWithinPath, parseRouteOrPlaceholder, type Route, toWildcard } from '../../../model/routes/route.ts';
 import { getCertificateColor, getCertificateLabel } from '../../fleet/certificate-state.tsx';
 import { t } from '../../text/text.ts';
 import { labelFindings } from './findings.tsx';
 import { ROUTE_BADGES } from './route-badge.tsx';
-import { allRoutes, findCertificate } from './route-statuses.ts';
+import { allRoutes, collectSources, findCertificate } from './route-statuses.ts';
 import { matchesRoute, parseSearchTerms } from './search-terms.ts';
 
 /** In list order. All but `unknown` are badge colors. */
@@ -62,8 +64,35 @@ function createEntry(status: JudgedRoute): RouteEntry {
   };
 }
 
+export interface RouteSearch {
+  /** Set if the query is a URL, or a host that has routes. */
+  readonly url?: { readonly request: RouteRequest; readonly found: UrlAnswers };
+  /** Those that receive the URL come first. */
+  readonly entries: readonly RouteEntry[];
+}
+
+/** A URL finds only the routes that cover it. A host also finds its other routes, and those that contain its text. */
+export function searchRoutes(entries: readonly RouteEntry[], query: string): RouteSearch {
+  const text = query.trim();
+  const isUrl = text.includes('/');
+  const request = isUrl || text.includes('.') ? parseRequestUrl(text) : undefined;
+  if (request === undefined) return { entries: findWords(entries, query) };
+  const rank = ({ parsed }: RouteEntry): number => [request.host, toWildcard(request.host), ''].indexOf(parsed?.host ?? '/');
+  const covers = (entry: RouteEntry): boolean => rank(entry) !== -1 && isWithinPath(entry.parsed!.path, request.path);
+  // A bare word may be the start of any name.
+  if (!isUrl && !entries.some((entry) => rank(entry) !== -1 && entry.parsed?.host !== ''))
+    return { entries: findWords(entries, query) };
+  const found = answerUrl(collectSources(), request);
+  const related = entries
+    .filter((entry) => covers(entry) || (!isUrl && rank(entry) !== -1))
+    .sort((a, b) => rank(a) - rank(b) || b.parsed!.path.length - a.parsed!.path.length);
+  const selected = related.filter(({ status }) => isSelected(found, status));
+  const all = new Set([...selected, ...related, ...(isUrl ? [] : findWords(entries, query))]);
+  return { url: { request, found }, entries: [...all] };
+}
+
 /** Every word must match, in any order. */
-export function searchRoutes(entries: readonly RouteEntry[], query: string): RouteEntry[] {
+function findWords(entries: readonly RouteEntry[], query: string): RouteEntry[] {
   const terms = parseSearchTerms(query);
   return entries.filter(({ searchText, parsed }) => terms.every((term) => matchesRoute(term, searchText, parsed)));
 }

@@ -9,6 +9,7 @@ import { formatList, pluralize, t } from '../../text/text.ts';
 import { needsAttention, type RouteEntry, routeEntries, searchRoutes } from './route-entries.ts';
 import { hasAllRoutes, omittedRoots } from './route-statuses.ts';
 import { RouteTable } from './route-table.tsx';
+import { UrlAnswerPanel } from './url-answer.tsx';
 import { buildRoutesHref, ViewSwitch } from './view-switch.tsx';
 
 /** Keeps typing and live updates fast. The search still covers all routes. */
@@ -48,7 +49,7 @@ export function RouteList(): JSX.Element {
 }
 
 function Results({ all, query }: { all: readonly RouteEntry[]; query: string }): JSX.Element {
-  const found = useMemo(() => searchRoutes(all, query), [all, query]);
+  const { url, entries: found } = useMemo(() => searchRoutes(all, query), [all, query]);
   const unknown = explainUnknownFindings(all.map(({ status }) => status.service));
   return (
     <>
@@ -64,10 +65,11 @@ function Results({ all, query }: { all: readonly RouteEntry[]; query: string }):
         </p>
       )}
       {unknown === '' ? null : <p class="route-summary warn">{unknown}</p>}
+      {url === undefined ? null : <UrlAnswerPanel {...url} />}
       {found.length === 0 ? (
         <p class="part soft">{t('No matching routes.')}</p>
       ) : (
-        <RouteTable entries={found.slice(0, SHOWN_ROUTES_MAX)} />
+        <RouteTable entries={found.slice(0, SHOWN_ROUTES_MAX)} answers={url?.found} />
       )}
     </>
   );

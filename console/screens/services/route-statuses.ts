@@ -31,7 +31,7 @@ export const hasAllRoutes = computed(() => hasAllServices.value && isComplete(re
 
 const files = computed(() => templates.value.map(({ node, report }) => ({ node, record: report })));
 
-function collectSources(): RouteSources {
+export function collectSources(): RouteSources {
   const records = [...mirror.pairs.value.values()].flatMap((pair) => {
     const part = parseRecord(pair);
     if (part?.kind !== 'instance' || part.record instanceof InvalidRecord) return [];

@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { listShownOutcomes } from '../../../model/fleet/route-findings.ts';
 import { isRouteProblem, type RouteOutcome } from '../../../model/fleet/route-status.ts';
+import { isSelected, type UrlAnswers } from '../../../model/fleet/url-answers.ts';
 import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
 import { buildHref } from '../../routing/route.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
@@ -17,7 +18,8 @@ const NOTES_MAX = 5;
 /** Other reasons concern a renderer and would repeat in most rows, so they are shown once. */
 const isSpecificToRoute = ({ state }: RouteOutcome): boolean => isRouteProblem(state) || state === 'unserved';
 
-export function RouteTable({ entries }: { entries: readonly RouteEntry[] }): JSX.Element {
+/** With `answers`, marks the routes that receive the URL. */
+export function RouteTable({ entries, answers }: { entries: readonly RouteEntry[]; answers?: UrlAnswers | undefined }): JSX.Element {
   return (
     <>
       <RendererNotes entries={entries} />
@@ -32,7 +34,7 @@ export function RouteTable({ entries }: { entries: readonly RouteEntry[] }): JSX
         </thead>
         <tbody>
           {entries.map((entry) => (
-            <Row key={JSON.stringify([entry.status.route, entry.status.service])} entry={entry} />
+            <Row key={JSON.stringify([entry.status.route, entry.status.service])} entry={entry} isReceiver={answers !== undefined && isSelected(answers, entry.status)} />
           ))}
         </tbody>
       </table>
@@ -61,12 +63,13 @@ function RendererNotes({ entries }: { entries: readonly RouteEntry[] }): JSX.Ele
   );
 }
 
-function Row({ entry }: { entry: RouteEntry }): JSX.Element {
+function Row({ entry, isReceiver }: { entry: RouteEntry; isReceiver: boolean }): JSX.Element {
   const { service, healthy, total, held, outage, findings } = entry.status;
   return (
     <tr data-problem={needsAttention(entry) ? entry.severity : undefined}>
       <td class="target">
         <RouteText entry={entry} />
+        {isReceiver ? <b class="receiver">{t('Selected for this URL')}</b> : null}
       </td>
       <td class="service">
         <a href={buildHref('services', fromText(service))}>{escapeInvisible(service)}</a>

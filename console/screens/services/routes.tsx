@@ -2,19 +2,21 @@
 
 import type { JSX } from 'preact';
 import { type JudgedRoute, listShownOutcomes } from '../../../model/fleet/route-findings.ts';
+import { listDeclarers } from '../../../model/fleet/route-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import type { Finding } from '../../../model/traffic/records.ts';
 import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
 import type { FleetService } from '../../fleet/services.ts';
 import { explainUnknownFindings, findingsByService } from '../../fleet/traffic.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
-import { t } from '../../text/text.ts';
+import { formatList, t } from '../../text/text.ts';
 import { FindingReasons, FindingsBadge } from './findings.tsx';
 import { OutcomeBadge } from './route-badge.tsx';
 import { findCertificate, listServiceRoutes } from './route-statuses.ts';
 
 /** Maximum number of routes to list. */
 const SHOWN_ROUTES_MAX = 64;
+const SHOWN_DECLARERS_MAX = 5;
 
 export function Routes({ name, service }: { name: string; service: FleetService | undefined }): JSX.Element | null {
   const routes = listServiceRoutes(name, service);
@@ -27,7 +29,7 @@ export function Routes({ name, service }: { name: string; service: FleetService 
     )),
     ...routes
       .toSorted((a, b) => Math.sign(b.findings.length) - Math.sign(a.findings.length))
-      .map((status) => <Row key={status.route} status={status} />),
+      .map((status) => <Row key={status.route} status={status} service={service} />),
   ];
   if (rows.length === 0) return null;
   const unknown = explainUnknownFindings([name]);
@@ -41,6 +43,13 @@ export function Routes({ name, service }: { name: string; service: FleetService 
       {unknown === '' ? null : <p class="warn">{unknown}</p>}
     </section>
   );
+}
+
+function describeDeclarers(ids: readonly string[]): string {
+  const omitted = ids.length - SHOWN_DECLARERS_MAX;
+  const shown = ids.slice(0, SHOWN_DECLARERS_MAX).map((id) => escapeInvisible(id));
+  const instances = omitted > 0 ? `${shown.join(t(', '))} ${t('and {n} more', { n: omitted })}` : formatList(shown);
+  return t('Declared only by {instances}', { instances });
 }
 
 /** A backend of a hand-written configuration is known only from its findings. */
@@ -57,10 +66,11 @@ function BackendRow({ name, findings }: { name: string; findings: readonly Findi
   );
 }
 
-function Row({ status }: { status: JudgedRoute }): JSX.Element {
+function Row({ status, service }: { status: JudgedRoute; service: FleetService | undefined }): JSX.Element {
   const { route, healthy, total, findings } = status;
   const outcomes = listShownOutcomes(status);
   const certificate = findCertificate.value(route);
+  const declarers = service === undefined || total >= service.instances.length ? [] : listDeclarers(service, status);
   return (
     <li>
       <code>{escapeInvisible(route)}</code>
@@ -72,6 +82,7 @@ function Row({ status }: { status: JudgedRoute }): JSX.Element {
         <FindingsBadge findings={findings} />
         {certificate === undefined ? null : <CertificateBadge status={certificate} />}
       </div>
+      {declarers.length === 0 ? null : <p>{describeDeclarers(declarers)}</p>}
       {outcomes
         .flatMap(({ reasons }) => reasons)
         .map((reason) => (

@@ -1,6 +1,7 @@
 /** Reads what the status of routes follows from. A route's status depends on all services, not only on its own. */
 import type { CertificateSources } from '../../../model/fleet/certificate-status.ts';
-import { type ListedRoute, listRoutes as combineRoutes } from '../../../model/fleet/listed-routes.ts';
+import type { Fleet } from '../../../model/fleet/fleet.ts';
+import { type ListedRoute, listRoutes, type RouteRecords } from '../../../model/fleet/listed-routes.ts';
 import type { ReportedFile } from '../../../model/fleet/route-renderers.ts';
 import { mayHaveRoutes } from '../../../model/fleet/route-status.ts';
 import type { Traffic } from '../../../model/fleet/traffic.ts';
@@ -16,14 +17,18 @@ export function toCertificateSources(view: FleetView): CertificateSources {
 }
 
 /** `view` must be a read of all services in the default layouts. */
-export function listRoutes(view: FleetView, traffic: Traffic, service?: string): ListedRoute[] {
-  return combineRoutes({ ...view, traffic, wasRead: (prefix) => wasRead(view, prefix), nowMs: Date.now() }, service);
-}
+export const toRouteRecords = (view: FleetView, traffic: Traffic): RouteRecords & Fleet => ({
+  ...view,
+  traffic,
+  wasRead: (prefix) => wasRead(view, prefix),
+  nowMs: Date.now(),
+});
 
 /** `view` is a read of the service `name`. The other services are read only if it has routes. */
 export async function readServiceRoutes(context: Context, view: FleetView, name: string): Promise<ListedRoute[]> {
   const service = view.services.find((each) => each.name === name) ?? { name, instances: [] };
   if (!mayHaveRoutes(service, listFiles(view))) return [];
   const scope: FleetReadScope = { required: [], optional: ['instances', 'failures', 'overrides', 'nodes', 'files'] };
-  return listRoutes(buildView(await readSources(context, scope), scope), await readTraffic(context, name), name);
+  const all = buildView(await readSources(context, scope), scope);
+  return listRoutes(toRouteRecords(all, await readTraffic(context, name)), name);
 }

@@ -1,9 +1,12 @@
 /** The `route` command. */
 import type { Command } from 'commander';
+import { shell } from '../../../core/util/shell-words.ts';
 import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
 import type { RouteStatus } from '../../../model/fleet/route-status.ts';
+import { answerUrl, isSelected } from '../../../model/fleet/url-answers.ts';
+import { parseRequestUrl } from '../../../model/routes/match.ts';
 import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
-import type { Context } from '../../context/context.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { checkNames, formatNameList, isJson, quote } from './format.ts';
 import { moveRoute } from './move-route.ts';
@@ -15,21 +18,23 @@ import {
   warnPermissionDenied,
   wasRead,
 } from './read-fleet.ts';
-import { listRoutes } from './read-routes.ts';
+import { listRoutes, toRouteSources } from './read-routes.ts';
 import { readTraffic } from './read-traffic.ts';
 import { printRoutes, routeToJson } from './route-table.ts';
+import { printUrlAnswers, URL_DOUBTS } from './route-url.ts';
 import { STATUS_SOURCES } from './show.ts';
 
 export function addRouteCommand(program: Command, context: Context): void {
   const route = program.command('route').description('Lists the routes that services declare, and moves them');
   route
-    .command('list [service]')
-    .description('Lists routes with their services and status')
+    .command('list [service|url]')
+    .description('Lists routes with their services and status, or says who receives a URL')
     .addHelpText(
       'after',
-      "\nA route is active only if a renderer's report confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. The status also shows whether the host's\ncertificate is pending or has a problem. Exits with code 0 whatever the status.\n\nExample:\n  $ rosterctl route list shop",
+      "\nA route is active only if a renderer's report confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. The status also shows whether the host's\ncertificate is pending or has a problem. Exits with code 0 whatever the status.\n\nWith a URL, shows the route and the instances that receive it.\n\nExamples:\n  $ rosterctl route list shop\n  $ rosterctl route list https://shop.example.com/api/users",
     )
-    .action((service: string | undefined) => showRoutes(context, service));
+    .action((subject: string | undefined) =>
+ subject?.includes('/') ? showUrl(context, subject) : showRoutes(context, subject));
   route
     .command('move <route> <service>')
     .description('Gives a route to another service that declares it')
@@ -52,11 +57,47 @@ async function showRoutes(context: Context, service: string | undefined): Promis
   const routes = listRoutes(view, traffic, service);
   if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   warnIfUnregistered(context, view, service);
-  if (service !== undefined && routes.length === 0) await findService(context, view, service, {});
+  if (service !== undefined && routes.length === 0) await requireService(context, view, service);
   warnIfHeld(context, view, routes, service);
   if (json) context.print(JSON.stringify(routes.map(routeToJson)));
   else if (routes.length > 0) printRoutes(context, routes);
   else printText(context, `No routes found${service === undefined ? '' : ` for ${quote(service)}`}.`);
+}
+
+/** A service's name may look like a host, so a URL needs a slash. */
+async function requireService(context: Context, view: FleetView, name: string): Promise<void> {
+  try {
+    await findService(context, view, name, {});
+  } catch (error) {
+    if (error instanceof CommandError && name.includes('.') && parseRequestUrl(name) !== undefined)
+      error.hint = shell`to look up a URL, run: rosterctl route list ${[`${name}/`]}`;
+    throw error;
+  }
+}
+
+async function showUrl(context: Context, url: string): Promise<void> {
+  const json = isJson(context);
+  const request = parseRequestUrl(url);
+  if (request === undefined) {
+    const message = `${quote(url)} is not a URL; write it as https://HOST/PATH or HOST/PATH`;
+    throw new CommandError(message, Exit.BAD_ARGUMENTS);
+  }
+  const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
+  const traffic = await readTraffic(context);
+  const found = answerUrl(toRouteSources(view, traffic), request);
+  const all = listRoutes(view, traffic);
+  const routes = all.filter((route) => isSelected(found, route));
+  if (found.doubt !== undefined) context.warn(`Warning: ${URL_DOUBTS[found.doubt]}`);
+  warnIfHeld(context, view, all, undefined);
+  if (json) {
+    const { answers, doubt } = found;
+    const summary = { ...request, answers, doubt: doubt && URL_DOUBTS[doubt] };
+    return context.print(JSON.stringify({ ...summary, routes: routes.map(routeToJson) }));
+  }
+  printUrlAnswers(context, request, found);
+  if (routes.length === 0) return;
+  context.print('');
+  printRoutes(context, routes);
 }
 
 /** A route that applies to no port is in no instance record, so only its agent's node record mentions it. */

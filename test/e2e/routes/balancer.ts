@@ -217,6 +217,14 @@ export class Balancer {
     return stdout;
   }
 
+  /** Returns what `route list URL` says, in the form of a reply. Hosts and paths are read as `fetch` sends them. */
+  async predict(host: string, url: string): Promise<Pick<Reply, 'status' | 'service'>> {
+    const { answers, doubt } = JSON.parse(await this.ctl('route', 'list', '-w', 'json', `http://${host}${url}`));
+    expect([answers.length, doubt]).toEqual([1, undefined]);
+    const [{ status = 200, service }] = answers;
+    return { status, ...(status === 200 && { service }) };
+  }
+
   async readReport(): Promise<PublishedTemplate | undefined> {
     const { kvs } = await this.client.getPrefix(`${PUBLISHED_PREFIX}${this.#name}/`);
     return kvs[0] && parsePublishedTemplate(Buffer.from(kvs[0].value).toString());

@@ -138,6 +138,11 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
           const verdict = oracle.judge(declarations, { ...request, url }, reply, appliesOptions);
           expect(verdict, `seed ${seed}, ${phase}: ${request.host} ${request.url}`).not.toHaveProperty('fault');
           if ('rule' in verdict) rules.add(verdict.rule);
+          if (phase === 'registered')
+            expect(await balancer.predict(request.host, url), `route list: ${request.host} ${url}`).toEqual({
+              status: reply.status,
+              service: reply.service,
+            });
         }
       };
       const template = join(balancer.confDir, 'templates/routes.tmpl');

@@ -2,9 +2,10 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { groupBy } from '../../../model/grouping.ts';
 import { collectClaims, type RoutedInstance } from '../../../model/routes/claims.ts';
+import { matchRequest, parseRequestUrl } from '../../../model/routes/match.ts';
 import { DEFAULT_POLICY } from '../../../model/routes/policy.ts';
-import { formatRoute, isWithinPath, parseRoute, type Route } from '../../../model/routes/route.ts';
-import { arrangeSites, type Site } from '../../../model/routes/sites.ts';
+import { formatRoute, parseRoute, type Route } from '../../../model/routes/route.ts';
+import { arrangeSites } from '../../../model/routes/sites.ts';
 import { buildRouteTable, type RetainedRoute } from '../../../model/routes/table.ts';
 import type { RoutePolicy } from '../../../model/routing-report.ts';
 import { scaleRuns } from '../../support/tier.ts';
@@ -34,14 +35,6 @@ function build(
   return { routes, sites, problems: [...table.problems, ...problems] };
 }
 
-function select(sites: readonly Site[], host: string, path: string) {
-  const site = sites.find((each) => {
-    if (each.kind === 'subdomains') return host.endsWith(`.${each.host}`);
-    return [host, host.replace(/^[^.]+/, '*'), ''].includes(each.host);
-  });
-  return site && [...site.own, ...site.inherited].find(({ route }) => isWithinPath(route.path, path));
-}
-
 it('selects the service that the rules select, with any domain assignment', async () => {
   const requests = fc.array(oracle.request, { minLength: 40, maxLength: 40 });
   await fc.assert(
@@ -54,9 +47,8 @@ it('selects the service that the rules select, with any domain assignment', asyn
       const { sites } = build(registrations, { domains, allowHostless: true });
       for (const { host, url } of all) {
         const { status, service } = oracle.predict(declarations, domains, host, url);
-        if (status === 400) continue;
-        const claim = select(sites, host.toLowerCase().replace(/\.?(?::\d+)?$/, ''), url.split('?')[0]!);
-        const actual = claim === undefined ? 404 : claim.usable.length === 0 ? 503 : claim.service;
+        const { claim, fault } = matchRequest(sites, parseRequestUrl(`${host}${url}`)!);
+        const actual = fault ? 400 : claim === undefined ? 404 : claim.usable.length === 0 ? 503 : claim.service;
         expect(actual, `${host}${url}`).toBe(service ?? status);
       }
     }),

@@ -50,6 +50,54 @@ async function listStatuses(...args: string[]): Promise<string[]> {
   return routes.map(({ route, service, status }) => `${route} ${service}: ${status}`);
 }
 
+describe('route list URL', () => {
+  it('names the route, the forwarded path, and only the instances in use', async () => {
+    await register('shop', ['shop.example.com']);
+    await register('api', ['shop.example.com/api:strip'], { ip: '10.0.0.7', port: 80 });
+    await register('api', ['shop.example.com/api:strip'], { state: 'failing' }, 'app-2');
+    await register('api', ['shop.example.com/admin'], {}, 'app-3');
+    await report('lb-1');
+    const { stdout, stderr } = await run('route', 'list', 'https://Shop.example.com:8443/api/users?id=1');
+    expect(stderr).toBe('');
+    expect(stdout).toMatchInlineSnapshot(`
+      "shop.example.com/api/users goes to api as /users, by the route
+        shop.example.com/api:strip.
+
+      INSTANCE      ADDRESS      WEIGHT
+      app-1:api:80  10.0.0.7:80  1
+
+      ROUTE                       SERVICE  HEALTHY  STATUS
+      shop.example.com/api:strip  api      1/2      active
+      "
+    `);
+  });
+
+  it('says why the proxy answers by itself, for each load balancer that differs', async () => {
+    await register('status', ['/status']);
+    await register('admin', ['a.test/admin:use=sso', 'a.test/typo:stiky']);
+    await report('lb-1', { refused: [{ route: 'a.test/admin', reason: 'no snippet' }] });
+    await report('lb-2', { policy: { ...DEFAULT_POLICY, allowHostless: true } });
+    const ask = async (url: string) => (await run('route', 'list', url)).stdout.replace(/\s+/g, ' ');
+    expect(await ask('b.test/status')).toMatch(/^On lb-1, \S+ gets 404.* On lb-2, \S+ goes to status/);
+    expect(await ask('a.test/admin')).toMatch(/^On lb-1, \S+ gets 503.* On lb-2, \S+ goes to admin.*no snippet/);
+    expect(await ask('a.test/ADMIN')).toMatch(/^a.test\/ADMIN gets 400, because .* protected route/);
+    expect(await ask('a.test/typo')).toMatch(/^a.test\/typo gets 503 .*"a.test\/typo:stiky" admin/);
+  });
+
+  it('counts held instances, and warns if no load balancer reports its policy', async () => {
+    await register('shop', ['shop.example.com']);
+    expect((await run('route', 'list', 'shop.example.com/')).stderr).toContain('may route the URL differently');
+    await report('lb-1', { held: [{ route: 'shop.example.com', service: 'shop', count: 2 }] });
+    const { answers } = JSON.parse((await run('route', 'list', '-w', 'json', 'shop.example.com/')).stdout);
+    expect(answers).toMatchObject([{ service: 'shop', instances: [{ weight: 1 }], held: 2 }]);
+  });
+
+  it('explains how to write a URL', async () => {
+    expect((await run('route', 'list', '/api')).stderr).toContain('write it as https://HOST/PATH');
+    expect((await run('route', 'list', 'a.test')).stderr).toContain('rosterctl route list a.test/');
+  });
+});
+
 describe('route list', () => {
   it('shows the options, and the renderers that do not apply them', async () => {
     await register('chat', ['chat.example.com:sticky']);

@@ -1,0 +1,96 @@
+/** What each load balancer does with a URL. Shown by the CLI and the console. */
+import { compareNames, groupBy } from '../grouping.ts';
+import type { RoutedInstance } from '../routes/claims.ts';
+import { matchRequest, type PathFault, type RouteRequest } from '../routes/match.ts';
+import { formatRoute, formatRouteKey, formatVariant, parseRouteOrPlaceholder } from '../routes/route.ts';
+import { arrangeSites } from '../routes/sites.ts';
+import { isPlaceholder } from '../routes/table.ts';
+import { formatEndpoint } from '../services/instance.ts';
+import { findOptionProblem, listRouteRenderers, PERMISSIVE_ROUTING, type RouteRenderer } from './route-renderers.ts';
+import {
+  buildReportedTable,
+  formatId,
+  groupRoutedInstances,
+  type RouteSources,
+  type RouteStatus,
+} from './route-status.ts';
+
+export interface UrlReceiver {
+  readonly id: string;
+  readonly address: string;
+  readonly weight: number;
+}
+
+export interface UrlAnswer {
+  /** The renderers with this answer. Empty if they all agree. */
+  readonly renderers: readonly string[];
+  /** Set if the proxy answers by itself. */
+  readonly status?: 400 | 404 | 503 | undefined;
+  readonly fault?: PathFault | undefined;
+  readonly route?: string | undefined;
+  readonly service?: string | undefined;
+  /** The path that the instances receive. */
+  readonly path?: string | undefined;
+  readonly instances: readonly UrlReceiver[];
+  /** The number of held instances that receive it too. The store no longer has their records. */
+  readonly held: number;
+}
+
+export interface UrlAnswers {
+  readonly answers: readonly UrlAnswer[];
+  /** Why the load balancers may answer differently. */
+  readonly doubt: 'services' | 'renderers' | undefined;
+}
+
+/** Follows from the store's records. The route's status says whether a load balancer has applied them. */
+export function answerUrl(sources: RouteSources, request: RouteRequest): UrlAnswers {
+  const renderers = listRouteRenderers(sources.files, sources.nodes, sources.hasAllFiles);
+  const instances = groupRoutedInstances(sources.records);
+  // Most renderers report the same, so each distinct report is evaluated once.
+  const evaluated = [...groupBy(renderers, ({ routing }) => JSON.stringify(routing)).values()].map((alike) => ({
+    names: alike.flatMap(({ name }) => name ?? []),
+    answer: answerRequest(alike[0]!, instances, request),
+  }));
+  const groups = [...groupBy(evaluated, ({ answer }) => JSON.stringify(answer)).values()];
+  const answers = groups.map((alike) => ({
+    renderers: groups.length === 1 ? [] : alike.flatMap(({ names }) => names).sort(compareNames),
+    ...alike[0]!.answer,
+  }));
+  const hasPolicies = sources.hasAllFiles && renderers.every(({ routing }) => routing !== PERMISSIVE_ROUTING);
+  return { answers, doubt: !sources.hasAllServices ? 'services' : hasPolicies ? undefined : 'renderers' };
+}
+
+function answerRequest(
+  { routing }: RouteRenderer,
+  registered: ReadonlyMap<string, readonly RoutedInstance[]>,
+  request: RouteRequest,
+): Omit<UrlAnswer, 'renderers'> {
+  const { sites } = arrangeSites(buildReportedTable(routing, registered), routing.policy);
+  const { claim, fault } = matchRequest(sites, request);
+  const nobody = { instances: [], held: 0 };
+  if (claim === undefined) return { status: fault === undefined ? 404 : 400, fault, ...nobody };
+  const { route, service, usable } = claim;
+  const declaration = { route: formatRoute(route), service };
+  if (usable.length === 0 || findOptionProblem(routing, route)?.state === 'refused')
+    return { status: 503, ...declaration, ...nobody };
+  const id = formatId(declaration);
+  return {
+    ...declaration,
+    path: route.strip ? request.path.slice(route.path.length) || '/' : request.path,
+    instances: usable.flatMap((each) =>
+      each.held ? [] : { id: each.id, address: formatEndpoint(each), weight: each.weight },
+    ),
+    held: routing.held.reduce((sum, each) => sum + (formatId(each) === id ? each.count : 0), 0),
+  };
+}
+
+/** Whether any load balancer selects the route. An invalid declaration is listed with its own text, so options are ignored. */
+export function isSelected({ answers }: UrlAnswers, status: RouteStatus): boolean {
+  const toKey = (text: string): string | undefined => {
+    const route = parseRouteOrPlaceholder(text);
+    return route && (isPlaceholder({ route }) ? `${formatRouteKey(route)} invalid` : formatVariant(route));
+  };
+  return answers.some(
+    ({ route, service }) => route !== undefined && service === status.service && toKey(route) === toKey(status.route),
+  );
+}
