@@ -11,12 +11,13 @@ interface Rule {
 }
 
 const isProxyName = (text: string): boolean => PROXY_NAMES.some((name) => name === text);
-const PROXY_PORT: Rule = { fits: (_text, hasProxy) => hasProxy, reason: 'it requires --proxy' };
+const PROXY_SETTING: Rule = { fits: (_text, hasProxy) => hasProxy, reason: 'it requires --proxy' };
 
 const RULES: Readonly<Record<string, Rule>> = {
   CONFD_PROXY: { fits: isProxyName, reason: `it is not one of ${PROXY_NAMES.join(', ')}` },
-  CONFD_PROXY_HTTP_PORT: PROXY_PORT,
-  CONFD_PROXY_HTTPS_PORT: PROXY_PORT,
+  CONFD_PROXY_HTTP_PORT: PROXY_SETTING,
+  CONFD_PROXY_HTTPS_PORT: PROXY_SETTING,
+  CONFD_PROXY_LOG_FORMAT: PROXY_SETTING,
   // A URL has a colon too.
   CONFD_TEMPLATE: { fits: (text) => /^[^:]+:(?!\/\/)[^:]/.test(text), reason: 'it is not SRC:DEST[:COMMAND]' },
   CONFD_LABEL: { fits: (text) => /^[^=]+=/.test(text), reason: 'it is not KEY=VALUE' },

@@ -7,6 +7,7 @@ import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseDomains } from '../../model/routes/policy.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
 import {
+  ACCESS_LOG_FORMATS,
   DEFAULT_PROXY_SETTINGS,
   OLD_WORKER_TIMEOUT_MS_MIN,
   PROXY_NAMES,
@@ -36,6 +37,11 @@ export function defineProxyFlags(help: string) {
       'how long WebSockets and other open connections of --proxy may outlive a reload (default 24h)',
     ),
     'no-access-log': flag(false, 'do not log the requests that --proxy serves'),
+    'proxy-log-format': choice(
+      DEFAULT_PROXY_SETTINGS.accessLogFormat,
+      ACCESS_LOG_FORMATS,
+      "format of --proxy's access log; json has the same fields in every proxy, and the instance's ID",
+    ),
     'trusted-proxies': {
       ...list(''),
       takes: 'CIDR[,...]',
@@ -80,6 +86,7 @@ export function readProxySettings(
     httpPort,
     httpsPort,
     hasAccessLog,
+    accessLogFormat: read('proxy-log-format') ?? base.accessLogFormat,
     oldWorkerTimeoutMs,
     trustedProxies,
     redirectsToHttps: read('https-redirect') ?? base.redirectsToHttps,

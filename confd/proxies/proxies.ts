@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { caddy } from './caddy/caddy.ts';
 import { detectBuild } from './common/build.ts';
-import type { ProxyName, ProxyOptions } from './common/settings.ts';
+import { logsJson, type ProxyName, type ProxyOptions } from './common/settings.ts';
 import type { ProxyDefinition, TemplateOptions } from './common/setup.ts';
 import { haproxy } from './haproxy/haproxy.ts';
 import { nginx } from './nginx/nginx.ts';
@@ -17,8 +17,13 @@ export async function inspectHost(options: ProxyOptions): Promise<TemplateOption
   const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ family }) => family === 'IPv6'));
   const proxy = PROXIES[options.name];
   const build = await detectBuild(options.name, proxy);
-  const requirement = options.trustedProxies.length > 0 && build.details !== '' && proxy.findTrustRequirement?.(build);
-  if (requirement)
-    throw new UsageError(`--trusted-proxies requires ${requirement}; this is ${proxy.label} ${build.version}`);
+  const requirements = {
+    '--trusted-proxies': options.trustedProxies.length > 0 && proxy.findTrustRequirement?.(build),
+    '--proxy-log-format json': logsJson(options) && proxy.findJsonLogRequirement?.(build),
+  };
+  for (const [flag, requirement] of Object.entries(requirements)) {
+    if (requirement && build.details !== '')
+      throw new UsageError(`${flag} requires ${requirement}; this is ${proxy.label} ${build.version}`);
+  }
   return { ...options, hasIpv6, build };
 }

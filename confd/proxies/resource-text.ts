@@ -25,6 +25,7 @@ export function formatResource({ dest, fields, shared = {} }: ProxyResource, set
 
 /** These are written only if they differ from their defaults. */
 const toOptionalFields = (settings: Omit<ProxySettings, 'name'>): ResourceFields => ({
+  proxy_log_format: settings.accessLogFormat,
   proxy_trusted_proxies: settings.trustedProxies.join(),
   proxy_https_redirect: settings.redirectsToHttps,
   proxy_upstream_ca: settings.upstreamCa,

@@ -32,7 +32,7 @@ const createCheckDir = (): Promise<string> => createScratchDir('roster-check-', 
 
 /** The site has a root route, and another one for each item of `options`. */
 function createSite(host: string, options: readonly SiteRoute['options'][]): RoutedSite {
-  const server = { name: 'sample', endpoint: '127.0.0.1:9', ip: '127.0.0.1', port: 9, weight: 1 };
+  const server = { name: 'sample', instanceId: 'sample', endpoint: '127.0.0.1:9', ip: '127.0.0.1', port: 9, weight: 1 };
   const routes = [...options, false as const].map((each, at): SiteRoute => {
     const route = { host, path: at < options.length ? `/sample${at}` : '', strip: false };
     return {

@@ -24,10 +24,12 @@ export interface TemplateCopy {
 
 const computeChecksum = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
-type TrustSettings = Pick<ProxySettings, 'trustedProxies' | 'redirectsToHttps'>;
+type TrustSettings = Pick<ProxySettings, 'trustedProxies' | 'redirectsToHttps' | 'accessLogFormat'>;
 
-const digestSettings = ({ trustedProxies, redirectsToHttps }: TrustSettings): string =>
-  computeChecksum(JSON.stringify([trustedProxies.toSorted(), redirectsToHttps]));
+const digestSettings = ({ trustedProxies, redirectsToHttps, accessLogFormat }: TrustSettings): string =>
+  computeChecksum(
+    JSON.stringify([trustedProxies.toSorted(), redirectsToHttps, ...(accessLogFormat === 'json' ? ['json'] : [])]),
+  );
 
 /** A copy has these settings in its text, so a proxy that is no longer trusted would still be believed. */
 export function hasOtherSettings(text: string, settings: TrustSettings): boolean {

@@ -23,6 +23,8 @@ import { choosePoolSize } from './nginx/connection-pools.ts';
 import { canRemoveAliases } from './nginx/header-aliases.ts';
 import { MAIN_FILE } from './nginx/main-file.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../model/routes/options.ts';
+import { listInstanceIds } from './nginx/access-log.ts';
+import { canDefineMaps, setsRequestId } from './nginx/request-id.ts';
 import { parseDirectives } from './nginx/syntax.ts';
 import { listUpstreams } from './nginx/upstreams.ts';
 import { acceptAll, applyOptions, type Judge } from './options/apply-options.ts';
@@ -38,6 +40,7 @@ export interface DataSources {
   readonly saveTable: ((text: string, extension: string) => string) | undefined;
   /** Where nginx or Caddy logs requests for counting. */
   readonly countsFile?: string;
+  readonly definesRequestIds: boolean;
   readonly challenge?: ChallengeData | undefined;
   /** Returns the directory from which Caddy loads the certificates, or '' if there are none. */
   readonly exportCertificates?: () => string;
@@ -50,7 +53,7 @@ export function buildTemplateData(sources: DataSources): { data: TemplateData; r
   const included = applyIncludes(judge ? routes.sitesWithOptions() : routes.sites(), includes);
   const { sites, refusals } = applyOptions(included, { includes, settings, judge: judge ?? acceptAll });
   const global = includes.texts.get(GLOBAL) ?? '';
-  const adapted = settings.name === 'nginx' ? adaptSites(sites, global) : { sites, global, removesAliases: true };
+  const adapted = settings.name === 'nginx' ? adaptSites(sites, global, sources.definesRequestIds) : { sites, global, removesAliases: true };
   return { data: describe(adapted, sources), refusals };
 }
 
@@ -104,6 +107,12 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
     get poolSize() {
       return choosePoolSize(listUpstreams(sites).length, mainFile);
     },
+    get canDefineMaps() {
+      return canDefineMaps(mainFile ?? '');
+    },
+    get instanceIds() {
+      return listInstanceIds(sites);
+    },
     removesAliases,
     // nginx's variable for a trusted proxy's X-Forwarded-Proto would also match a client's alias.
     get allowsUnderscores() {
@@ -139,6 +148,7 @@ function describeInclude({ includes }: ProxySite): TemplateData {
   return {
     includes,
     includedDirectives: directives.map(({ words }) => words[0] ?? ''),
+    setsRequestId: setsRequestId(include),
     includedErrorPages: errorPages.map(({ start, end }) => ` ${include.slice(start, end)}`).join(''),
   };
 }

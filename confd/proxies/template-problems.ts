@@ -7,7 +7,7 @@ import { ALL_HOSTS, GLOBAL, hasIncludeFiles, type Includes, resolveInclude } fro
 import { type ProxyTarget, resolveIncludeDir } from './proxy-target.ts';
 
 export const describeStaleSettings = ({ src }: ProxyTarget): string =>
-  `${src} was copied with other values of --trusted-proxies or --https-redirect, which still apply; write it again, or delete it`;
+  `${src} was copied with other values of --trusted-proxies, --https-redirect or --proxy-log-format, which still apply; write it again, or delete it`;
 
 /** For a template that does not apply include files. Returns undefined if there are none. */
 export function describeIgnoredIncludes({ src, proxy }: ProxyTarget): string | undefined {

@@ -21,6 +21,8 @@ export interface TemplateFeatures {
   readonly appliesOptions: boolean;
   readonly countsRequests: boolean;
   readonly answersChallenges: boolean;
+  /** Whether nginx's template defines the variables for request IDs, which the data then refers to. */
+  readonly definesRequestIds: boolean;
 }
 
 export const BUILT_IN: TemplateSource = { isBuiltIn: true, hasStaleSettings: false, outdatedVersion: undefined };
@@ -60,6 +62,7 @@ export function detectFeatures({ isBuiltIn }: TemplateSource, template: Compiled
     appliesOptions: reads('Options', 'Guards'),
     countsRequests: reads('CountsFile'),
     answersChallenges: reads('Challenge'),
+    definesRequestIds: reads('CanDefineMaps'),
   };
 }
 

@@ -55,6 +55,7 @@ export function renderVersion(
     standalone: proxy.standalone,
     saveTable: settings.onOutput ? undefined : files.saveTable,
     countsFile,
+    definesRequestIds: features.definesRequestIds,
     challenge: challenge && describeChallenge(challenge),
     exportCertificates: files.exportCertificates,
     isReserved: matchReservedHosts(challenge?.domains ?? [], dest),

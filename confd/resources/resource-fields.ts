@@ -6,7 +6,7 @@ import type { Command } from '../../lib/process/command.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { MIN_AVAILABLE_MAX, PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
-import { DEFAULT_PROXY_SETTINGS, PROXY_NAMES, UPSTREAM_CA, UPSTREAM_CA_SYNTAX } from '../proxies/common/settings.ts';
+import { ACCESS_LOG_FORMATS, DEFAULT_PROXY_SETTINGS, PROXY_NAMES, UPSTREAM_CA, UPSTREAM_CA_SYNTAX } from '../proxies/common/settings.ts';
 import { parseTrustedProxies } from '../proxies/common/trusted-proxies.ts';
 import { lookupGid, lookupUid } from './owner.ts';
 
@@ -140,6 +140,7 @@ export const Template = z.object({
   proxy_http_port: port.default(DEFAULT_PROXY_SETTINGS.httpPort),
   proxy_https_port: port.default(DEFAULT_PROXY_SETTINGS.httpsPort),
   proxy_access_log: z.boolean().default(DEFAULT_PROXY_SETTINGS.hasAccessLog),
+  proxy_log_format: z.enum(ACCESS_LOG_FORMATS).default(DEFAULT_PROXY_SETTINGS.accessLogFormat),
   proxy_old_worker_timeout: duration.default(DEFAULT_PROXY_SETTINGS.oldWorkerTimeoutMs),
   proxy_trusted_proxies: trustedProxies.default([]),
   proxy_https_redirect: z.boolean().default(DEFAULT_PROXY_SETTINGS.redirectsToHttps),

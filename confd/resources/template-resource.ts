@@ -388,6 +388,7 @@ class ResourceFile {
         httpPort: fields.proxy_http_port,
         httpsPort: fields.proxy_https_port,
         hasAccessLog: fields.proxy_access_log,
+        accessLogFormat: fields.proxy_log_format,
         oldWorkerTimeoutMs: fields.proxy_old_worker_timeout,
         trustedProxies: fields.proxy_trusted_proxies,
         redirectsToHttps: fields.proxy_https_redirect,

@@ -79,7 +79,8 @@ function buildSiteView(site: Site, host: string, certificate: string, thumbprint
     pattern: formatHostPattern(site),
     exact: site.kind === 'exact',
     certificate,
-    digest: hash([routesDigest, routes.map(({ servers }) => servers)]),
+    // A new ID at the same address must not cause a reload.
+    digest: hash([routesDigest, routes.map(({ servers }) => servers.map(({ instanceId: _, ...server }) => server))]),
     routesDigest,
     routes,
   };

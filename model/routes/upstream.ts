@@ -9,11 +9,14 @@ import { isWildcard, type Route } from './route.ts';
 const WEIGHT_MAX = 256;
 /** The resolution of {@link repeatByWeight}. */
 const SHARES = 100;
+const LOGGED_ID_CHARS_MAX = 128;
 
 export interface UpstreamServer {
   /** Derived from the address, because an instance's ID is untrusted text. */
   readonly name: string;
   readonly endpoint: string;
+  /** Only for logs. It has no character that a proxy or a log format would need to quote. */
+  readonly instanceId: string;
   readonly ip: string;
   readonly port: number;
   /** From 1 to 256. */
@@ -38,10 +41,14 @@ export function listServers(instances: readonly RoutedInstance[]): UpstreamServe
     const [ip, port] = [canonicalizeAddress(instance.ip), instance.port];
     const name = `${ip}:${port}`;
     const weight = Math.max(round(instance.weight * scale), servers.get(name)?.weight ?? 1);
-    servers.set(name, { name, endpoint: formatEndpoint({ ip, port }), ip, port, weight });
+    const instanceId = servers.get(name)?.instanceId ?? toLoggedId(instance.id);
+    servers.set(name, { name, endpoint: formatEndpoint({ ip, port }), instanceId, ip, port, weight });
   }
   return [...servers.values()].sort((a, b) => compareCodeUnits(a.name, b.name));
 }
+
+/** Caddy reads a lone hyphen as no value. */
+const toLoggedId = (id: string): string => id.slice(0, LOGGED_ID_CHARS_MAX).replace(/[^\w.:-]|^-?$/g, '_');
 
 /** Repeats each endpoint in proportion to its weight, for proxies that have no weights. */
 export function repeatByWeight(servers: readonly UpstreamServer[]): string[] {

@@ -32,6 +32,8 @@ export const caddy: ProxyDefinition = {
       : findBoundaryFault(texts, (text) => checkCaddyBoundary(text, build)),
   // Earlier versions believe the first address in the header, which the client chooses.
   findTrustRequirement: (build) => (isAtLeast(build, '2.8') ? undefined : 'Caddy 2.8 or later'),
+  // Earlier versions cannot add a field to a log line.
+  findJsonLogRequirement: (build) => (isAtLeast(build, '2.8') ? undefined : 'Caddy 2.8 or later'),
   removeListeners: (config) => config.slice(0, config.indexOf('\nhttp://')),
 
   describePackaged: () => ({ dest: '/etc/caddy/Caddyfile', fields: describeFields('caddy') }),

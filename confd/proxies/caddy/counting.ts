@@ -1,10 +1,13 @@
 /** The parts of the Caddyfile that log requests for counting. confd/traffic/caddy-lines.ts parses the result. */
 import { isAtLeast } from '../common/build.ts';
 import type { TemplateOptions } from '../common/setup.ts';
+import { JSON_FIELDS } from './access-log.ts';
 
 const OTHER_LOGGERS = 'admin events pki tls http.acme_client http.auto_https http.handlers http.log.error http.stdlib';
 /** Enough of an error message to recognize a failed connection. The rest may contain a client's address. */
 const ERROR_START = '.?.?.?.?';
+
+const UNCOUNTED_FIELDS = ['request', 'resp_headers', 'size', 'bytes_read', 'uuid', 'request_id', ...Object.keys(JSON_FIELDS)];
 
 /** Including the access log would take it away from the default logger, which is right only if it is turned off. */
 export function formatCountsLogger({ hasAccessLog }: TemplateOptions): string {
@@ -25,7 +28,7 @@ export function formatCountsLogger({ hasAccessLog }: TemplateOptions): string {
 				message_key ""
 			}
 			fields {
-${['request', 'resp_headers', 'size', 'bytes_read'].map((name) => `\t\t\t\t${name} delete`).join('\n')}
+${UNCOUNTED_FIELDS.map((name) => `\t\t\t\t${name} delete`).join('\n')}
 				error regexp "(?s)^(${ERROR_START}).*" "$1"
 				user_id regexp "(?s)^(route=[^ ]* instance=[^ ]* stage=[^ ]* error=${ERROR_START})?.*" "$1"
 			}

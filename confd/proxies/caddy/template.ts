@@ -14,6 +14,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { CHOOSE_ID, formatInstanceMap, formatLogDirective, formatLogFields, RETURN_ID } from './access-log.ts';
 import { formatCountsLogger, formatUserIdFields, markSnippetStage } from './counting.ts';
 import { LOCAL_HOST } from './https-hosts.ts';
 
@@ -161,8 +162,7 @@ export function formatCaddyTemplate(options: TemplateOptions): string {
   const isTrusting = options.trustedProxies.length > 0;
   const trustPool = isAtLeast(build, '2.8') ? 'tls_trust_pool file' : 'tls_trusted_ca_certs';
   const skipProbes = `${isAtLeast(build, '2.8') ? 'log_skip' : 'skip_log'} @probe`;
-  const logFields =
-    '\n\t\tlog_append route {http.vars.route}\n\t\tlog_append instance {http.reverse_proxy.upstream.hostport}';
+  const logFields = since('2.8', formatLogFields(options));
   return `${HEADER}
 {{- $counts := .CountsFile}}{{$hasHttps := .SecureHosts}}
 {
@@ -184,7 +184,7 @@ http://
 https://{{.}}{{end}}{{else}}
 {{- range routes}}{{$host := .Host}}{{if ${IS_ELIGIBLE}}}
 {{- range .Routes}}{{if not .Inherited}},
-https://{{$host}}{{$hasHttps = true}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} { {{- ""}}${ifLogging('\n\tlog')}${CERTIFICATES}
+https://{{$host}}{{$hasHttps = true}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}} { {{- ""}}${ifLogging(formatLogDirective(options))}${CERTIFICATES}
 	@dot_segment vars_regexp {http.request.uri} (?i)^[^?]*${DOT_SEGMENT}(/|%2f|[?]|$)
 	@bad_host not header_regexp Host (?i)${VALID_HOST}
 	@loop header_regexp Cdn-Loop ${LOOP}
@@ -200,7 +200,7 @@ https://{{$host}}{{$hasHttps = true}}{{break}}{{end}}{{end}}{{end}}{{end}}{{end}
 		remote_ip 127.0.0.1
 		header ${PROBE_HEADER} *
 	}
-	route { {{- ""}}${ifLogging(`\n\t\t${skipProbes}${since('2.8', logFields)}`)}${formatUserIdFields(options)}
+	route { {{- ""}}${ifLogging(`\n\t\t${skipProbes}${logFields}`)}${formatUserIdFields(options)}${CHOOSE_ID}
 		respond @dot_segment "Bad Request" 400
 		respond @bad_host "Bad Request" 400
 		respond @loop "Loop Detected" 508${CHALLENGE}
@@ -244,7 +244,7 @@ ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `\t\trequest_header -
 {{- if .Strip}}
 				uri path_regexp ^{{.Pattern}}/? /
 {{- end}}
-{{- if .Servers}}
+{{- if .Servers}}${formatInstanceMap(options)}
 				reverse_proxy {{.WeightedEndpoints}} {
 					header_up CDN-Loop "roster, {header.CDN-Loop}"
 					header_up X-Real-IP ${isTrusting ? '{client_ip}\n\t\t\t\t\theader_up X-Forwarded-For {client_ip}\n\t\t\t\t\theader_up X-Forwarded-Proto {http.vars.scheme}' : '{remote_host}'}
@@ -296,14 +296,17 @@ health checks, because errors on one URL would count against every instance.
 		respond "Not Found" 404
 	}
 	handle_errors { {{- ""}}${since('2.8', ifLogging('\n\t\tlog_append error {http.error.message}'))}
+		${RETURN_ID}
 		respond "{http.error.status_text}"
 	}
 }
 {{- /* Caddy would answer any other host with an empty 200. */}}
 {{- if $hasHttps}}
 
-https:// { {{- ""}}${hasAccessLog ? '\n\tlog' : ''}
-	respond "Not Found" 404
+https:// { {{- ""}}${hasAccessLog ? formatLogDirective(options) : ''}
+	route { {{- ""}}${hasAccessLog ? logFields : ''}${CHOOSE_ID}
+		respond "Not Found" 404
+	}
 }
 {{- end}}
 `;

@@ -2,6 +2,7 @@
  * CGI, WSGI and Rack give `Remote_User` and `Remote-User` the same name, and PHP also `Remote.User`, so a client could use one to
  * forge another. Such an alias is removed for every header that the proxy sets or removes. Other headers are forwarded.
  */
+import { REQUEST_ID_HEADER } from './request-id.ts';
 import { REMOVED_HEADERS } from './setup.ts';
 
 /** Each separator multiplies the number of aliases. */
@@ -17,6 +18,7 @@ export const OWN_HEADERS: readonly string[] = [
   'Content-Length',
   'Transfer-Encoding',
   'X-Real-IP',
+  REQUEST_ID_HEADER,
   ...['For', 'Host', 'Prefix', 'Proto'].map((name) => `X-Forwarded-${name}`),
   ...REMOVED_HEADERS,
 ];

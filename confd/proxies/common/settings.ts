@@ -3,11 +3,15 @@
 export const PROXY_NAMES = ['nginx', 'haproxy', 'caddy'] as const;
 export type ProxyName = (typeof PROXY_NAMES)[number];
 
+export const ACCESS_LOG_FORMATS = ['default', 'json'] as const;
+export type AccessLogFormat = (typeof ACCESS_LOG_FORMATS)[number];
+
 export interface ProxySettings {
   readonly name: ProxyName;
   readonly httpPort: number;
   readonly httpsPort: number;
   readonly hasAccessLog: boolean;
+  readonly accessLogFormat: AccessLogFormat;
   /** How long connections may keep using the configuration from before a reload. */
   readonly oldWorkerTimeoutMs: number;
   /** The addresses and ranges whose forwarded headers are believed. */
@@ -23,12 +27,16 @@ export const DEFAULT_PROXY_SETTINGS: Omit<ProxySettings, 'name'> = {
   httpPort: 80,
   httpsPort: 443,
   hasAccessLog: true,
+  accessLogFormat: 'default',
   oldWorkerTimeoutMs: 24 * 3_600_000,
   trustedProxies: [],
   redirectsToHttps: false,
   upstreamCa: '',
   maxTimeoutMs: 24 * 3_600_000,
 };
+
+export const logsJson = ({ hasAccessLog, accessLogFormat }: ProxySettings): boolean =>
+  hasAccessLog && accessLogFormat === 'json';
 
 export const UNVERIFIED_CA = 'none';
 /** Each proxy would quote other characters differently. */

@@ -73,6 +73,8 @@ export interface ProxyDefinition {
   readonly findOptionFault?: (files: OptionFiles) => string | undefined;
   /** Names what this build lacks for `--trusted-proxies`. */
   findTrustRequirement?(build: ProxyBuild): string | undefined;
+  /** Names what this build lacks for `--proxy-log-format json`. */
+  findJsonLogRequirement?(build: ProxyBuild): string | undefined;
   /** Checks `sample`, a file in a private directory, as if it were the resource's destination `dest`. */
   describeCheck(sample: string, dest: string, options: TemplateOptions): SampleCheck;
 }

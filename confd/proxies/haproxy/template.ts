@@ -15,6 +15,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { formatAccessLog, LINE_CHARS_MAX } from './access-log.ts';
 import { DESCRIPTORS_MAX, type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
@@ -110,12 +111,13 @@ const GUARDS = String.raw`
 {{- end}}{{end}}{{end}}{{end}}{{end}}{{end}}`;
 
 export function formatHaproxyTemplate(options: TemplateOptions): string {
-  const { httpPort, httpsPort, hasIpv6, hasAccessLog, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
+  const { httpPort, httpsPort, hasIpv6, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
   const bind = (port: number): string => (hasIpv6 ? `bind :::${port} v4v6` : `bind :${port}`);
   const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
   const fresh = formatFreshConnections(options);
+  const accessLog = formatAccessLog(options);
   // Only Debian provides /dev/log inside the chroot.
-  const log = socket === DEBIAN_SOCKET ? '/dev/log' : 'stdout format short';
+  const log = socket === DEBIAN_SOCKET ? `/dev/log len ${LINE_CHARS_MAX}` : `stdout len ${LINE_CHARS_MAX} format short`;
   // Loading the HTTP client's CAs adds 0.1 s to each check and reload. Only a user's global directives can use it.
   const skipClientCas = options.isCopy ? '' : since('2.6', 'httpclient.ssl.verify none');
   return `${HEADER}
@@ -123,7 +125,7 @@ export function formatHaproxyTemplate(options: TemplateOptions): string {
 {{- define "host"}}{ var(txn.host) {{if .Exact}}-m str {{.Host}}{{else}}-m reg ^{{.Pattern}}\${{end}} }{{end}}
 global
 {{- with .RunDir}}
-  log stdout format raw local0
+  log stdout len ${LINE_CHARS_MAX} format raw local0
   noreuseport{{$.WorkerIdentity}}
 {{- /* HAProxy sizes its tables by the descriptor limit, which container engines can set to a billion. */}}${since('2.6', `fd-hard-limit ${DESCRIPTORS_MAX}`)}
   stats socket "{{.}}/admin.sock" mode 600 level admin
@@ -172,7 +174,8 @@ frontend routes
 {{- with certificates}}
   ${bind(httpsPort)} ssl strict-sni ${formatProtocols(options)} {{with $.CertificateList}}crt-list {{haproxyQuote .}}{{else}}crt {{haproxyQuote .Directory}}{{end}}
   description certificates {{.Digest}}
-{{- end}}${hasAccessLog ? '' : '\n  no log'}
+{{- end}}
+  ${accessLog.format}
 {{- /* This timeout also ends a silent streaming call, and cannot be set per route. */}}
 {{- with .LongestGrpcTimeout}}
   timeout client {{.}}
@@ -181,7 +184,7 @@ frontend routes
   http-request set-var(txn.probe) int(1) if METH_OPTIONS { src 127.0.0.1 } { req.fhdr(${PROBE_HEADER}) -m found }
   http-request set-log-level silent if probe
   http-request set-var(txn.host) req.fhdr(host),field(1,:),rtrim(.),lower
-  http-request capture var(txn.host) len 253
+  http-request capture var(txn.host) len 253${accessLog.frontendRules}
 {{- with .RouteMap}}
   acl known var(txn.site),map_str('"{{.}}"') -m found
   http-request set-var(txn.site) var(txn.host)
@@ -225,7 +228,7 @@ backend probe
 backend not_found
   http-request return status 404 content-type text/plain string "Not Found"
 {{range $site := $sites}}{{range .Routes}}{{if not .Inherited}}
-backend {{.Upstream}}
+backend {{.Upstream}}${accessLog.routeRule}
 {{- if .Pattern}}
 {{- /* The frontend matched the decoded path with its slashes merged. The raw path must match too. */}}
   http-request deny deny_status 400 unless { path,concat(/) -m beg {{.Path}}/ }
@@ -243,19 +246,19 @@ ${fresh.include}
 {{- end}}
 {{- with .Cookie}}
   cookie {{.}} insert indirect nocache httponly
-{{- end}}{{end}}
+{{- end}}{{end}}${accessLog.backendRules}
 {{- if .Strip}}
   http-request replace-path ^{{.Pattern}}/?(.*) /\\1
   http-request set-header X-Forwarded-Prefix {{.Path}}
 {{- end}}
 {{- if $options}}{{range .Servers}}
-  server {{.Name}} {{.Endpoint}} weight {{.Weight}} check
+  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check
 {{- if $options.Sticky}} cookie {{slice (sha256sum .Name) 0 16}}{{end}}
 {{- /* With a port, the check only connects. A handshake without a server name could fail. */}}
 {{- if $options.HTTPS}} port {{.Port}} ssl sni var(txn.host) verify {{with $options.CaFile}}required ca-file {{haproxyQuote .}}{{else}}none{{end}}{{end}}
 {{- if $options.GRPC}} {{if $options.HTTPS}}alpn{{else}}proto{{end}} h2{{end}}
 {{- end}}{{else}}{{range .Servers}}
-  server {{.Name}} {{.Endpoint}} weight {{.Weight}} check
+  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check
 {{- end}}{{end}}
 {{end}}{{end}}{{end -}}
 `;

@@ -1,8 +1,9 @@
 /** Turns the sites into the form that nginx's template expects. */
 import { groupSites } from '../common/host-groups.ts';
 import type { ProxyRoute, ProxySite } from '../common/sites.ts';
-import { ALIAS_HEADERS, formatHeaders, REQUEST_HEADERS } from './directives.ts';
+import { ALIAS_HEADERS, formatHeaders, type Headers, ID_HEADERS, REQUEST_HEADERS } from './directives.ts';
 import { removeAliases } from './header-aliases.ts';
+import { returnIds } from './request-id.ts';
 import { addLocations } from './route-locations.ts';
 import { renameUpstreams } from './upstreams.ts';
 
@@ -19,13 +20,17 @@ export interface AdaptedSites {
   readonly removesAliases: boolean;
 }
 
-export function adaptSites(original: readonly Site[], global: string): AdaptedSites {
+export function adaptSites(original: readonly Site[], global: string, hasIds: boolean): AdaptedSites {
+  const finish = (sites: readonly Site[], removals: Headers): Site[] => {
+    const located = addLocations(sites, global, { ...REQUEST_HEADERS, ...(hasIds && ID_HEADERS), ...removals });
+    return hasIds ? returnIds(located) : located;
+  };
   const sites = renameUpstreams(original);
   // Most sites have the same files.
   const edited = new Map<string, string>();
   const edit = (text: string): string => edited.getOrInsertComputed(text, removeAliases);
   if (measureRemovals(sites, edit) > REMOVAL_CHARS_MAX)
-    return { sites: addLocations(sites, global, REQUEST_HEADERS), global, removesAliases: false };
+    return { sites: finish(sites, {}), global, removesAliases: false };
   const editRoute = (route: ProxyRoute): ProxyRoute =>
     route.options ? { ...route, options: { ...route.options, includes: route.options.includes.map(edit) } } : route;
   const editedSites = sites.map((site) => ({
@@ -33,8 +38,7 @@ export function adaptSites(original: readonly Site[], global: string): AdaptedSi
     includes: site.includes.map(edit),
     routes: site.routes.map(editRoute),
   }));
-  const headers = { ...REQUEST_HEADERS, ...ALIAS_HEADERS };
-  return { sites: addLocations(editedSites, global, headers), global: edit(global), removesAliases: true };
+  return { sites: finish(editedSites, ALIAS_HEADERS), global: edit(global), removesAliases: true };
 }
 
 /** Returns an upper bound on the characters that they add. */

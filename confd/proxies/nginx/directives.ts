@@ -1,5 +1,6 @@
 /** The directives that the template shares with the locations of routes that have options. */
 import { OWN_HEADERS } from '../common/header-aliases.ts';
+import { REQUEST_ID_HEADER } from '../common/request-id.ts';
 import { ATTEMPTS_MAX, REMOVED_HEADERS } from '../common/setup.ts';
 import { listNginxAliases } from './header-aliases.ts';
 
@@ -18,6 +19,8 @@ export const REQUEST_HEADERS: Headers = {
   ...Object.fromEntries(REMOVED_HEADERS.map((name) => [name, '""'])),
   'CDN-Loop': '"roster, $http_cdn_loop"',
 };
+
+export const ID_HEADERS: Headers = { [REQUEST_ID_HEADER]: '$roster_id' };
 
 export const ALIAS_HEADERS: Headers = Object.fromEntries(listNginxAliases(OWN_HEADERS).map((name) => [name, '""']));
 

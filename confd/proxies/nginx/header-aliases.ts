@@ -3,7 +3,7 @@
  * so each block has to remove its own.
  */
 import { hasKnownAliases, listAliases } from '../common/header-aliases.ts';
-import { listStatements, type NginxStatement, UnsupportedInclude } from './included-files.ts';
+import { attempt, listStatements, type NginxStatement } from './included-files.ts';
 import { type Directive, parseDirectives } from './syntax.ts';
 
 const SETTERS = ['proxy_set_header', 'grpc_set_header'];
@@ -19,16 +19,6 @@ const changesHeaders = ({ name, values, children }: NginxStatement): boolean =>
   SCRIPTED.test(name) ||
   (name === 'underscores_in_headers' && values[0] === 'off') ||
   children.some(changesHeaders);
-
-/** Returns `fallback` if an `include` cannot be followed. */
-function attempt<T>(inspect: () => T, fallback: T): T {
-  try {
-    return inspect();
-  } catch (error) {
-    if (error instanceof UnsupportedInclude) return fallback;
-    throw error;
-  }
-}
 
 /**
  * Whether {@link removeAliases} reaches every header that is set. It cannot edit the blocks in the files that `texts` include, or

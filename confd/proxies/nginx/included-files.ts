@@ -14,6 +14,16 @@ const SUPPORTED_PATTERN = /^\/[^*?[\\]*\*[^*?[\\/]*$/;
 /** An `include` that cannot be followed may hide access rules. */
 export class UnsupportedInclude extends Error {}
 
+/** Returns `fallback` if an `include` cannot be followed. */
+export function attempt<T>(inspect: () => T, fallback: T): T {
+  try {
+    return inspect();
+  } catch (error) {
+    if (error instanceof UnsupportedInclude) return fallback;
+    throw error;
+  }
+}
+
 export interface NginxStatement {
   readonly name: string;
   readonly values: readonly string[];

@@ -4,7 +4,7 @@ import { isAtLeast } from '../common/build.ts';
 import { type ProxyBuild, type ProxyDefinition, resolvePidFile } from '../common/setup.ts';
 import { findIncludeFault, findOptionFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
-import { formatNginxTemplate } from './template.ts';
+import { formatNginxTemplate, hasMaps } from './template.ts';
 
 function formatCommand(build: ProxyBuild, runDir: string, tempDir = runDir): string[] {
   const log = isAtLeast(build, '1.19.5') ? ['-e', 'stderr'] : [];
@@ -22,6 +22,7 @@ export const nginx: ProxyDefinition = {
     details.includes('--with-http_realip_module') && !details.includes('--without-http_geo_module')
       ? undefined
       : 'an nginx with the realip and geo modules',
+  findJsonLogRequirement: (build) => (hasMaps(build) ? undefined : 'an nginx with the map module'),
   removeListeners: (config) => `${config.slice(0, config.indexOf('\nlog_format '))}}\n`,
 
   describePackaged: () => ({

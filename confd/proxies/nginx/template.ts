@@ -17,8 +17,10 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { formatLogFormat, formatLogMaps } from './access-log.ts';
 import { IDLE_TIMEOUT } from './connection-pools.ts';
-import { ALIAS_HEADERS, formatBuffering, formatHeaders, formatRetryCondition, REQUEST_HEADERS } from './directives.ts';
+import { ALIAS_HEADERS, formatBuffering, formatHeaders, formatRetryCondition, ID_HEADERS, REQUEST_HEADERS } from './directives.ts';
+import { CHOOSE_ID, RETURN_ID_BY_DEFAULT } from './request-id.ts';
 
 const CONNECTIONS_PER_WORKER = 8_192;
 
@@ -48,6 +50,8 @@ const HTTP2_DEFAULTS = ['http2_body_preread_size 256k'];
 const OLD_HTTP2_DEFAULTS = ['http2_max_field_size 16k', 'http2_max_header_size 64k'];
 
 const hasHttp2 = ({ details }: ProxyBuild): boolean => details === '' || details.includes('--with-http_v2_module');
+
+export const hasMaps = ({ details }: ProxyBuild): boolean => !details.includes('--without-http_map_module');
 
 function listHttp2Defaults(build: ProxyBuild): string[] {
   if (!hasHttp2(build)) return [];
@@ -159,6 +163,7 @@ export function formatNginxTemplate(options: TemplateOptions): string {
   // The directives of a copy may set headers whose aliases nothing removes.
   const formatUnderscores = (condition = ''): string =>
     options.isCopy ? '' : `{{if and $ $.AllowsUnderscores${condition}}}\n  underscores_in_headers on;{{end}}`;
+  const returnsIds = `(and $ $.CanDefineMaps ${hasMaps(build)})`;
   // An empty path selects stderr. /dev/stdout cannot be opened if it is a socket, as it is under systemd.
   const accessLog = `{{if .RunDir}}""{{else}}${findAccessLog(build)}{{end}} roster if=$roster_logged`;
   return `${HEADER}
@@ -177,6 +182,10 @@ ${formatMainStart(options)}
   if ($roster_location) { set $roster_internal 1; break; }
   set $roster_location @404;
   set $roster_logged 1;
+  ${CHOOSE_ID}
+{{- if not ${returnsIds}}}
+  set $roster_reply_id "";
+{{- end}}
 {{- with .CountsFile}}
 {{- /* The renderer creates these files while it reads the log, so the log cannot grow without it. */}}
   if ($msec ~ "^(?<roster_key>[0-9]+)[0-9][.]") { set $roster_counted 0; }
@@ -213,14 +222,16 @@ ${formatMainStart(options)}
 # Certificates: {{.Digest}}
 {{- end}}
 
-log_format roster '$remote_addr - $remote_user [$time_local] "$request" $status $body_bytes_sent "$http_referer" "$http_user_agent" '
-                  'host="$host" route="$roster_route" instance="$upstream_addr" duration=$request_time';${formatTrustedPeers(options)}
+${formatLogFormat(options)}${formatTrustedPeers(options)}
 {{- if .CountsFile}}
 log_format roster_route_counts '${COUNTS_FORMAT}';
 {{- end}}
 {{with .GlobalInclude}}
 {{.}}
 {{end}}
+{{- if ${returnsIds}}}
+${RETURN_ID_BY_DEFAULT}
+{{- end}}${formatLogMaps(options)}
 {{- if $}}{{range .Upstreams}}{{if .Sticky}}
 {{- /* Only a failed connection moves a client: to the next instance on the ring, where it would be after a removal. */}}
 upstream {{.Name}} {
@@ -287,6 +298,9 @@ server {
   set $roster_upstream "";
 ${defaults.join('\n')}${formatUnderscores(' (not (in $overridden "underscores_in_headers"))')}
   ${formatHeaders(REQUEST_HEADERS, '\n  ')}
+{{- if not (and $ .SetsRequestId)}}
+  ${formatHeaders(ID_HEADERS)}
+{{- end}}
 {{- if and $ $.RemovesAliases}}
   ${formatHeaders(ALIAS_HEADERS, '\n  ')}
 {{- end}}

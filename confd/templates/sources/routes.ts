@@ -3,6 +3,7 @@
 export type RouteServer = {
   readonly name: string;
   readonly endpoint: string;
+  readonly instanceId: string;
   readonly ip: string;
   readonly port: number;
   readonly weight: number;

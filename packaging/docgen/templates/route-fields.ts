@@ -31,6 +31,7 @@ const ROUTE_FIELDS: Readonly<Record<keyof SiteRoute, string>> = {
 const SERVER_FIELDS: Readonly<Record<keyof RouteServer, string>> = {
   name: 'A name that is unique within the route, and valid in HAProxy.',
   endpoint: '`ip:port`, with an IPv6 address in brackets.',
+  instanceId: "The instance's ID for logs: its first 128 characters, with `_` for any but letters, digits and `_.:-`.",
   ip: 'The registered address.',
   port: 'The registered port, as an integer.',
   weight: 'From 1 to 256. If an instance has a larger weight, all are scaled down.',
