@@ -26,7 +26,6 @@ export async function runDemoRenderer(
   const publisher = new Publisher(client, { node, withOutput: true, reporter, traffic, log });
   const services = { client, routing: { policy: { ...DEFAULT_POLICY, allowLoopback: true } } };
   const renderer = new Renderer(client, { confDir, log, publisher, services, hooks });
-  traffic.follow(() => renderer.catalog?.routes.table);
   // A resource's `counts_file` would reject some valid values of $TMPDIR.
   const source: TrafficSource = {
     proxies: countsFile === undefined ? [] : [{ proxy: 'nginx', path: countsFile, listServices: () => [] }],
@@ -35,6 +34,7 @@ export async function runDemoRenderer(
     },
   };
   const monitor = new TrafficMonitor(source, log, traffic);
+  traffic.follow(() => renderer.catalog?.routes.table, monitor);
   try {
     await renderer.run({ mode: 'watch', intervalMs: RECONCILE_INTERVAL_MS }, signal);
   } finally {

@@ -324,8 +324,8 @@ function watchTraffic(
 ): TrafficMonitor | undefined {
   const reports = publishes ? publisher?.traffic : undefined;
   if (settings.noop || (reports === undefined && monitor === undefined)) return undefined;
-  reports?.follow(() => renderer.catalog?.routes.table);
   const traffic = new TrafficMonitor(renderer, log, reports);
+  reports?.follow(() => renderer.catalog?.routes.table, traffic);
   monitor?.watchTraffic(traffic);
   return traffic;
 }

@@ -74,6 +74,12 @@ export class BackendIndex {
     return endpoint === '' ? undefined : this.#instances.get(endpoint)?.service;
   }
 
+  /** Returns the declared route, also for the copy that HAProxy has for a host with its own include file. */
+  findRoute(backend: string): Pick<KnownBackend, 'route' | 'service'> | undefined {
+    const claim = this.#claims?.get(backend) ?? this.#claims?.get(backend.replace(/__on\..*/, ''));
+    return claim && { route: formatRouteKey(claim.route), service: claim.service };
+  }
+
   /** Returns undefined if none of `endpoints` belongs to a known instance. `lastService` applies to an idle backend. */
   find(backend: string, endpoints: Iterable<string>, lastService?: string): KnownBackend | undefined {
     const claim = this.#claims?.get(backend);

@@ -1,4 +1,5 @@
 /** What a proxy has counted during one tick. It holds no URL, header or client address. */
+import type { Latency } from '../../model/traffic/latency.ts';
 import type { Attempts } from '../../model/traffic/route-watch.ts';
 
 export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const;
@@ -21,6 +22,8 @@ export interface BackendCounts {
   readonly successes: number;
   /** The summed durations of all responses. Omitted if the proxy does not provide them. */
   readonly seconds?: number;
+  /** Omitted likewise. It leaves out upgraded connections, whose duration is not a latency. */
+  readonly latency?: Latency;
   /** By endpoint. */
   readonly servers: ReadonlyMap<string, Attempts>;
   /** Above 1 if only a sample was counted. Totals are multiplied by it, but findings rest on the sample. */

@@ -2,6 +2,7 @@
  * Counts the requests that nginx or Caddy logs to a file. Unlike a socket or a pipe, a file needs no reader, so the proxy
  * neither waits nor logs errors while the renderer is stopped.
  */
+import { createLatency, type Latency, observeLatency } from '../../model/traffic/latency.ts';
 import type { FailureKind } from '../../model/traffic/records.ts';
 import { parseCaddyLine } from './caddy-lines.ts';
 import { type BackendCounts, NO_ATTEMPTS, NO_RESPONSES, type RequestCounter, STATUS_CLASSES } from './counts.ts';
@@ -14,6 +15,7 @@ interface Totals extends BackendCounts {
   readonly responses: Record<(typeof STATUS_CLASSES)[number], number>;
   successes: number;
   seconds: number;
+  readonly latency: Latency;
   readonly servers: Map<string, { requests: number; failures: Record<FailureKind, number>; isUnreachable: boolean }>;
 }
 
@@ -56,7 +58,7 @@ export class LogCounter implements RequestCounter {
       const name = request.route || findService(request.attempts[0]?.endpoint ?? '');
       if (name === undefined) continue;
       if (!backends.has(name))
-        backends.set(name, { responses: { ...NO_RESPONSES }, successes: 0, seconds: 0, servers: new Map(), scale });
+        backends.set(name, { responses: { ...NO_RESPONSES }, successes: 0, seconds: 0, latency: createLatency(), servers: new Map(), scale });
       add(backends.get(name)!, request);
     }
     return backends;
@@ -70,6 +72,7 @@ function add(totals: Totals, { status, seconds, attempts }: LoggedRequest): void
   // A canceled request lists no attempt, although the proxy has not rejected it.
   if (status < 500 && (attempts.length > 0 || status === CANCELED_STATUS)) totals.successes++;
   totals.seconds += seconds;
+  if (statusClass !== '1xx') observeLatency(totals.latency, seconds);
   for (const { endpoint, failure } of attempts) {
     if (!totals.servers.has(endpoint))
       totals.servers.set(endpoint, { ...NO_ATTEMPTS, failures: { ...NO_ATTEMPTS.failures } });

@@ -4,6 +4,8 @@ import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
 import { describeFinding } from '../../model/traffic/finding-text.ts';
+import { addLatency, createLatency, type Latency } from '../../model/traffic/latency.ts';
+import type { CountedWindow, RouteCounts } from '../../model/traffic/rate-records.ts';
 import type { Finding } from '../../model/traffic/records.ts';
 import { type ObservedInstance, RouteWatch } from '../../model/traffic/route-watch.ts';
 import { BackendIndex, type KnownBackend, type TrafficCatalog } from './backend-index.ts';
@@ -17,6 +19,7 @@ import {
 } from './counts.ts';
 import { HaproxyCounter } from './haproxy-counter.ts';
 import { LogCounter } from './log-counter.ts';
+import { RecentCounts } from './recent-counts.ts';
 
 const TICK_MS = 1_000;
 /** With thousands of routes, ticks grow longer, so that counting takes at most this share of the time. */
@@ -54,6 +57,8 @@ export interface WatchedRoute extends Pick<KnownBackend, 'route' | 'service'> {
   readonly responses: Record<(typeof STATUS_CLASSES)[number], number>;
   /** The summed durations of those responses. Zero if the proxy does not provide them. */
   seconds: number;
+  /** Since the renderer started. Undefined if the proxy provides no durations. */
+  latency?: Latency;
   /** Those of the responses by which the route is judged: its successes and all 5xx responses. */
   judged: number;
   /** Since the renderer started, by the ID of each current instance. */
@@ -62,6 +67,7 @@ export interface WatchedRoute extends Pick<KnownBackend, 'route' | 'service'> {
 
 interface ProxyState {
   readonly counter: RequestCounter;
+  readonly recent: RecentCounts;
   /** By backend. */
   routes: ReadonlyMap<string, WatchedRoute>;
   failures: number;
@@ -97,6 +103,11 @@ export class TrafficMonitor {
     return this.#findings;
   }
 
+  /** Returns what each proxy has counted in the last minute, for one service or all. */
+  readRecent(service: string | undefined): CountedWindow[] {
+    return [...this.#proxies.values()].map(({ recent }) => recent.read(service));
+  }
+
   async close(): Promise<void> {
     await this.#task.close();
     for (const { counter } of this.#proxies.values()) counter.close?.();
@@ -108,12 +119,7 @@ export class TrafficMonitor {
     const states = new Map<string, ProxyState>();
     for (const { proxy, path } of proxies) {
       if (catalog === undefined || states.has(path)) continue;
-      const state = this.#proxies.get(path) ?? {
-        counter: proxy === 'haproxy' ? new HaproxyCounter(path) : new LogCounter(proxy, path),
-        routes: new Map(),
-        failures: 0,
-        readAtMs: undefined,
-      };
+      const state = this.#proxies.get(path) ?? createState({ proxy, path });
       const listServices = () => proxies.flatMap((each) => (each.path === path ? each.listServices() : []));
       states.set(path, state);
       await this.#count(state, new BackendIndex(catalog, proxy === 'haproxy' ? 'backend' : 'route', listServices));
@@ -131,13 +137,17 @@ export class TrafficMonitor {
   }
 
   async #count(state: ProxyState, index: BackendIndex): Promise<void> {
-    const { counter, routes, readAtMs } = state;
+    const { counter, recent, routes, readAtMs, failures } = state;
     try {
       const backends = await counter.read((endpoint) => index.findService(endpoint));
       [state.failures, state.readAtMs] = [0, performance.now()];
-      if (readAtMs !== undefined && state.readAtMs - readAtMs > this.#delayMs + LATE_MS_MAX) return;
+      if (readAtMs !== undefined && state.readAtMs - readAtMs > this.#delayMs + LATE_MS_MAX) return recent.clear();
+      // The first read, and the one after a failure, only find the starting point.
+      if (readAtMs !== undefined && failures === 0)
+        recent.record((state.readAtMs - readAtMs) / 1_000, listRouteCounts(backends, index));
       state.routes = recordBackends(routes, backends, index, counter.listsIdle);
     } catch (error) {
+      recent.clear();
       if (++state.failures !== REPORTED_FAILURES) return;
       this.#log.warn({ reason: toErrorMessage(error) }, 'cannot count the requests; failing instances go unnoticed');
       [state.routes, state.readAtMs] = [new Map(), undefined];
@@ -165,6 +175,22 @@ export class TrafficMonitor {
     );
     this.#listener?.updateFindings(findings);
   }
+}
+
+function createState({ proxy, path }: CountSource): ProxyState {
+  const counter = proxy === 'haproxy' ? new HaproxyCounter(path) : new LogCounter(proxy, path);
+  return { counter, recent: new RecentCounts(counter.listsIdle), routes: new Map(), failures: 0, readAtMs: undefined };
+}
+
+function listRouteCounts(backends: ReadonlyMap<string, BackendCounts>, index: BackendIndex): RouteCounts[] {
+  return [...backends].flatMap(([backend, counts]) => {
+    const { responses, latency, scale = 1 } = counts;
+    const requests = Math.round(countResponses(counts) * scale);
+    const route = requests > 0 ? index.findRoute(backend) : undefined;
+    if (route === undefined) return [];
+    const errors = Math.round(responses['5xx'] * scale);
+    return { ...route, requests, errors, latency: latency && addLatency(createLatency(), latency, scale) };
+  });
 }
 
 const countResponses = ({ responses }: BackendCounts): number =>
@@ -220,6 +246,7 @@ function record(
   watched.judged += Math.round(judged.requests * scale);
   for (const name of STATUS_CLASSES) watched.responses[name] += Math.round(counts.responses[name] * scale);
   watched.seconds += seconds * scale;
+  if (counts.latency) watched.latency = addLatency(watched.latency ?? createLatency(), counts.latency, scale);
   watched.failures = new Map(
     instances.map(({ id, failures: { status, connection, response } }) => [
       id,

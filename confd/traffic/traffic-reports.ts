@@ -11,9 +11,11 @@ import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';
 import type { RouteTable } from '../../model/routes/table.ts';
 import { TRAFFIC_PREFIX } from '../../model/traffic/prefix.ts';
+import type { RateQuery } from '../../model/traffic/rate-records.ts';
 import { formatFindingPrefix, formatTrafficKey, type ServiceRoutes } from '../../model/traffic/records.ts';
+import { answerRateQueries } from './rate-responder.ts';
 import { buildVerdicts } from './route-verdicts.ts';
-import type { LocalFinding, TrafficListener } from './traffic-monitor.ts';
+import type { LocalFinding, TrafficListener, TrafficMonitor } from './traffic-monitor.ts';
 
 export const FINDINGS_MAX = 1_000;
 const LEASE_SECONDS = 30;
@@ -71,23 +73,29 @@ interface Reporter {
 }
 
 export class TrafficReports implements TrafficListener {
+  readonly #client: EtcdClient;
   readonly #reporter: Reporter;
+  readonly #stop = new AbortController();
   readonly #findings: RecordSet;
   readonly #routes: RecordSet;
   readonly #updater = new ScheduledTask(() => this.#publishRoutes(), { unref: true });
   #readTable: () => RouteTable | undefined = () => undefined;
+  #monitor: Pick<TrafficMonitor, 'readRecent'> | undefined;
+  #answering: Promise<void> | undefined;
   #latest: { readonly table: RouteTable; readonly templates: readonly PublishedTemplate[] } | undefined;
   #counted: ReadonlySet<string> = new Set();
   #serviceCount = 0;
   #hasWarned = false;
 
   constructor(client: EtcdClient, reporter: Reporter) {
+    this.#client = client;
     this.#reporter = reporter;
     this.#findings = new RecordSet(client, (cause) => this.#warn(cause));
     this.#routes = new RecordSet(client, (cause) => this.#warn(cause));
   }
 
-  follow(readTable: () => RouteTable | undefined): void {
+  follow(readTable: () => RouteTable | undefined, monitor: Pick<TrafficMonitor, 'readRecent'>): void {
+    this.#monitor = monitor;
     this.#readTable = readTable;
   }
 
@@ -96,6 +104,7 @@ export class TrafficReports implements TrafficListener {
     const table = this.#readTable();
     if (table === undefined) return;
     this.#latest = { table, templates };
+    this.#answering ??= this.#answerQueries();
     this.#updater.runIn(this.#serviceCount * DELAY_MS_PER_SERVICE);
   }
 
@@ -116,8 +125,16 @@ export class TrafficReports implements TrafficListener {
 
   /** With `leaveKeys`, the route states remain for a successor. Its findings start afresh. */
   async close(leaveKeys: boolean): Promise<void> {
+    this.#stop.abort();
     await this.#updater.close();
-    await Promise.all([this.#routes.close(leaveKeys), this.#findings.close()]);
+    await Promise.all([this.#answering, this.#routes.close(leaveKeys), this.#findings.close()]);
+  }
+
+  #answerQueries(): Promise<void> {
+    const { node, identity } = this.#reporter;
+    const answer = ({ service }: RateQuery) => ({ node, windows: this.#monitor?.readRecent(service) ?? [] });
+    const answering = answerRateQueries(this.#client, digest([node, identity]), answer, this.#stop.signal);
+    return answering.catch((error) => (this.#stop.signal.aborted ? undefined : this.#warn(error)));
   }
 
   #publishRoutes(): void {

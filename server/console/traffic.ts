@@ -1,5 +1,6 @@
 /** This member's request rates and latencies over the last 15 minutes, kept as a sliding window of samples. */
 import { rpcs } from '../../core/rpc/table.ts';
+import { estimateQuantile } from '../../model/quantile.ts';
 import type { RpcCounts } from '../api/monitoring/call-counts.ts';
 import type { DurationHistogram } from '../member/measurements/duration-histogram.ts';
 
@@ -84,22 +85,4 @@ interface Totals {
   readonly boundsMs: readonly number[];
   readonly durations: readonly number[];
   readonly disk: readonly number[];
-}
-
-/** Estimates a quantile from histogram bucket counts, interpolating linearly within a bucket. */
-export function estimateQuantile(
-  boundsMs: readonly number[],
-  counts: readonly number[],
-  fraction: number,
-): number | null {
-  const total = counts.reduce((sum, count) => sum + count, 0);
-  if (total === 0) return null;
-  let left = total * fraction;
-  for (const [i, count] of counts.entries()) {
-    const from = boundsMs[i - 1] ?? 0;
-    const to = boundsMs[i] ?? from;
-    if (count > 0 && left <= count) return from + ((to - from) * left) / count;
-    left -= count;
-  }
-  return boundsMs.at(-1) ?? null;
 }

@@ -6,11 +6,22 @@ import type { ReportedFile } from '../../../model/fleet/route-renderers.ts';
 import { mayHaveRoutes } from '../../../model/fleet/route-status.ts';
 import type { Traffic } from '../../../model/fleet/traffic.ts';
 import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
+import type { RouteRates } from '../../../model/traffic/rates.ts';
 import type { Context } from '../../context/context.ts';
 import { buildView, type FleetReadScope, type FleetView, readSources, wasRead } from './read-fleet.ts';
 import { readTraffic } from './read-traffic.ts';
 
 export const listFiles = ({ records }: FleetView): ReportedFile[] => records.filter((part) => part.kind === 'file');
+
+export interface ListedRates extends RouteRates {
+  /** The load balancers whose requests are not included. */
+  readonly missing: readonly string[];
+}
+
+export interface RatedRoute extends ListedRoute {
+  /** Only with `--traffic`. */
+  readonly rates?: ListedRates;
+}
 
 export function toCertificateSources(view: FleetView): CertificateSources {
   return { files: listFiles(view), nodes: view.nodes, hasAllFiles: wasRead(view, PUBLISHED_PREFIX), nowMs: Date.now() };

@@ -18,6 +18,7 @@ import {
   warnPermissionDenied,
   wasRead,
 } from './read-fleet.ts';
+import { addRates } from './read-rates.ts';
 import { listRoutes, toRouteSources } from './read-routes.ts';
 import { readTraffic } from './read-traffic.ts';
 import { printRoutes, routeToJson } from './route-table.ts';
@@ -29,12 +30,13 @@ export function addRouteCommand(program: Command, context: Context): void {
   route
     .command('list [service|url]')
     .description('Lists routes with their services and status, or says who receives a URL')
+    .option('--traffic', "add each route's request rate, error rate and latency over the last minute")
     .addHelpText(
       'after',
       "\nA route is active only if a renderer's report confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. The status also shows whether the host's\ncertificate is pending or has a problem. Exits with code 0 whatever the status.\n\nWith a URL, shows the route and the instances that receive it.\n\nExamples:\n  $ rosterctl route list shop\n  $ rosterctl route list https://shop.example.com/api/users",
     )
-    .action((subject: string | undefined) =>
- subject?.includes('/') ? showUrl(context, subject) : showRoutes(context, subject));
+    .action((subject: string | undefined, { traffic = false }: { traffic?: boolean }) =>
+ subject?.includes('/') ? showUrl(context, subject, traffic) : showRoutes(context, subject, traffic));
   route
     .command('move <route> <service>')
     .description('Gives a route to another service that declares it')
@@ -48,13 +50,14 @@ export function addRouteCommand(program: Command, context: Context): void {
     );
 }
 
-async function showRoutes(context: Context, service: string | undefined): Promise<void> {
+async function showRoutes(context: Context, service: string | undefined, withRates: boolean): Promise<void> {
   const json = isJson(context);
   checkNames(service);
   const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
   const traffic = await readTraffic(context, service);
   if (traffic.verdicts.length === 0) warnIfFilesUnreadable(context, view);
-  const routes = listRoutes(view, traffic, service);
+  const listed = listRoutes(view, traffic, service);
+  const routes = withRates ? await addRates(context, { view, traffic, service }, listed) : listed;
   if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   warnIfUnregistered(context, view, service);
   if (service !== undefined && routes.length === 0) await requireService(context, view, service);
@@ -75,7 +78,7 @@ async function requireService(context: Context, view: FleetView, name: string): 
   }
 }
 
-async function showUrl(context: Context, url: string): Promise<void> {
+async function showUrl(context: Context, url: string, withRates: boolean): Promise<void> {
   const json = isJson(context);
   const request = parseRequestUrl(url);
   if (request === undefined) {
@@ -86,7 +89,8 @@ async function showUrl(context: Context, url: string): Promise<void> {
   const traffic = await readTraffic(context);
   const found = answerUrl(toRouteSources(view, traffic), request);
   const all = listRoutes(view, traffic);
-  const routes = all.filter((route) => isSelected(found, route));
+  const selected = all.filter((route) => isSelected(found, route));
+  const routes = withRates ? await addRates(context, { view, traffic }, selected) : selected;
   if (found.doubt !== undefined) context.warn(`Warning: ${URL_DOUBTS[found.doubt]}`);
   warnIfHeld(context, view, all, undefined);
   if (json) {

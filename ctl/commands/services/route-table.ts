@@ -14,11 +14,13 @@ import type { Context } from '../../context/context.ts';
 import { type Column, getTerminalWidth, printColumns, printText } from '../../output/columns.ts';
 import { certificateToJson } from './certificate-format.ts';
 import { formatNameList, formatQuantity, quote } from './format.ts';
-import type { ListedRoute } from '../../../model/fleet/listed-routes.ts';
+import { explainUnknownRates, RATE_COLUMNS } from './rate-columns.ts';
+import type { RatedRoute } from './read-routes.ts';
 import { findingToJson } from './read-traffic.ts';
 
 /** The width that the gaps, HEALTHY and a wrapped STATUS need. */
 const RESERVED_WIDTH = 35;
+const RATE_WIDTH = 7;
 const NAMES_WIDTH_MIN = 30;
 const ELLIPSIS = '...';
 
@@ -33,14 +35,14 @@ function summarizeRoute({ outcomes, held }: RouteStatus): string {
   return [...outcomes.map(describeOutcome), ...(held > 0 ? [`${held} held`] : [])].join('; ');
 }
 
-function labelCertificate({ certificate, isCertificateUnknown, outcomes }: ListedRoute): string | undefined {
+function labelCertificate({ certificate, isCertificateUnknown, outcomes }: RatedRoute): string | undefined {
   if (isCertificateUnknown && outcomes.some(({ state }) => state !== 'unknown')) return 'certificate unknown';
   if (certificate === undefined) return undefined;
   const isShown = isCertificateProblem(certificate.state) || certificate.state === 'pending';
   return isShown ? `certificate ${labelCertificateState(certificate)}` : undefined;
 }
 
-function labelRoute(route: ListedRoute): string {
+function labelRoute(route: RatedRoute): string {
   const { routes, instances } = listFailing(route.findings);
   const traffic =
     routes.length > 0 ? 'failing' : instances.length > 0 && `${formatQuantity(instances.length, 'instance')} failing`;
@@ -56,8 +58,9 @@ function shorten(text: string, width: number): string {
 }
 
 /** One long route would widen every row, so a terminal shows it shortened, and in full below the table. */
-export function printRoutes(context: Context, routes: readonly ListedRoute[]): void {
-  const width = Math.max(getTerminalWidth(context) - RESERVED_WIDTH, NAMES_WIDTH_MIN);
+export function printRoutes(context: Context, routes: readonly RatedRoute[]): void {
+  const rateColumns = routes.some(({ rates }) => rates) ? RATE_COLUMNS : [];
+  const width = Math.max(getTerminalWidth(context) - RESERVED_WIDTH - rateColumns.length * RATE_WIDTH, NAMES_WIDTH_MIN);
   const measure = (cell: (route: RouteStatus) => string) =>
     routes.reduce((max, each) => Math.max(max, cell(each).length), 0);
   const longestService = Math.max(
@@ -66,10 +69,11 @@ export function printRoutes(context: Context, routes: readonly ListedRoute[]): v
   );
   const serviceWidth = Math.min(longestService, Math.max(Math.floor(width / 3), width - measure(formatRouteText)));
   const routeWidth = width - serviceWidth;
-  const columns: Column<ListedRoute>[] = [
+  const columns: Column<RatedRoute>[] = [
     { title: 'ROUTE', cell: (route) => shorten(formatRouteText(route), routeWidth) },
     { title: 'SERVICE', cell: ({ service }) => shorten(service, serviceWidth) },
     { title: 'HEALTHY', cell: ({ healthy, total }) => `${healthy}/${total}` },
+    ...rateColumns,
     { title: 'STATUS', cell: labelRoute },
   ];
   printColumns(context, columns, routes);
@@ -88,13 +92,14 @@ export function printRoutes(context: Context, routes: readonly ListedRoute[]): v
     .flatMap(({ state, reasons }) =>
       reasons.map((reason) => (state === 'unreported' ? reason : `${ROUTE_STATE_LABELS[state]}: ${reason}`)),
     );
+  rendererNotes.push(...explainUnknownRates(routes));
   if (routes.some(labelCertificate))
     rendererNotes.push('For details on the certificates, run: rosterctl certificate list');
   if (notes.length + rendererNotes.length > 0) context.print('');
   for (const note of new Set([...notes, ...rendererNotes])) printText(context, note);
 }
 
-export function routeToJson(status: ListedRoute): object {
+export function routeToJson(status: RatedRoute): object {
   const { route, service, healthy, total, held, outage, outcomes } = status;
   const certificate = status.certificate && certificateToJson(status.certificate);
   const findings = status.findings.length === 0 ? undefined : status.findings.map(findingToJson);
@@ -110,5 +115,6 @@ export function routeToJson(status: ListedRoute): object {
     certificate,
     isCertificateUnknown: status.isCertificateUnknown || undefined,
     findings,
+    traffic: status.rates,
   };
 }

@@ -171,6 +171,10 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
     expect(readWiki('route_judged_responses')).toBe(readWiki('route_responses', ',class="5xx"'));
     const seconds = /^roster_confd_route_response_seconds_total{service="slow",route="slow.test"} [1-9]/m;
     expect(seconds.test(metrics)).toBe(build.proxy !== 'haproxy');
+    const slow = (name: string, labels = ''): number =>
+      Number(metrics.split(`_duration_seconds_${name}{service="slow",route="slow.test"${labels}} `)[1]?.split('\n')[0]);
+    if (build.proxy === 'haproxy') expect(slow('count')).toBeNaN();
+    else expect([slow('bucket', ',le="0.5"'), slow('bucket', ',le="+Inf"') > 0]).toEqual([0, true]);
     expect(metrics).not.toMatch(/failures_total{service="(?:docs|left)"|service="left".*5xx/);
 
     // A reload resets HAProxy's counters, and must neither end nor rewrite a finding that rests on requests.
@@ -186,6 +190,31 @@ describe.for(builds)('real requests through %s', { concurrent: true }, ([, build
     // A new registration discards the instance's counts.
     await balancer.register('slow/1', ['slow.test']);
     await until(async () => expect(await readFindings(balancer)).toEqual({}), 250);
+  });
+});
+
+describe.for(only('nginx', 'haproxy', 'caddy'))('the rates of %s', { concurrent: true }, ([, build]) => {
+  it('are written only on demand, and leave nothing behind', async (context) => {
+    const balancer = await open(build, context);
+    const port = await listen((_request, response) => void response.writeHead(500).end(), context);
+    await balancer.register('shop/1', ['shop.test:timeout=30s']);
+    await balancer.register('blog/1', ['blog.test'], { port });
+    await balancer.register('idle/1', ['idle.test']);
+    await balancer.start();
+    for (const name of ['shop', 'blog']) repeat(() => balancer.ask(`${name}.test`), context);
+    const isTimed = build.proxy !== 'haproxy';
+    const latency = isTimed ? expect.any(Number) : null;
+    const busy = { requestsPerSecond: expect.toSatisfy((rate) => rate > 0), p50Ms: latency, p99Ms: latency, missing: [] };
+    await until(async () => {
+      const routes = JSON.parse(await balancer.ctl('route', 'list', '--traffic', '-w', 'json')) as { traffic: object }[];
+      expect(routes.map(({ traffic }) => traffic)).toEqual([
+        { ...busy, errorRatio: 1 },
+        { requestsPerSecond: isTimed ? null : 0, errorRatio: null, p50Ms: null, p99Ms: null, missing: [] },
+        { ...busy, errorRatio: 0 },
+      ]);
+    }, 500);
+    const { kvs } = await balancer.client.getPrefix('/_roster/traffic//');
+    expect(kvs.filter(({ key }) => /queries|answers/.test(key))).toEqual([]);
   });
 });
 

@@ -1,9 +1,12 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
+import { answerRateQueries } from '../../../../confd/traffic/rate-responder.ts';
 import { formatPublishedKey, type PublishedTemplate } from '../../../../model/renderer-report.ts';
 import { DEFAULT_POLICY } from '../../../../model/routes/policy.ts';
 import type { RoutingReport } from '../../../../model/routing-report.ts';
 import type { InstanceDefinition } from '../../../../model/services/instance.ts';
+import { createLatency, observeLatency } from '../../../../model/traffic/latency.ts';
+import type { CountedWindow } from '../../../../model/traffic/rate-records.ts';
 import { buildInstanceKeys, buildProcessKeys, type Keys } from '../../../model/fleet/keys.ts';
 import { type EmbeddedStore, startEmbedded } from '../../../support/embedded.ts';
 import { rosterctl } from '../../run-ctl.ts';
@@ -49,6 +52,51 @@ async function listStatuses(...args: string[]): Promise<string[]> {
   const routes = JSON.parse((await run('route', 'list', '-w', 'json', ...args)).stdout) as Record<string, string>[];
   return routes.map(({ route, service, status }) => `${route} ${service}: ${status}`);
 }
+
+describe('route list --traffic', () => {
+  function answer(node: string, windows: CountedWindow[]): void {
+    const stop = new AbortController();
+    const answering = answerRateQueries(client, node, () => ({ node, windows }), stop.signal);
+    onTestFinished(() => {
+      stop.abort();
+      return answering;
+    });
+  }
+  const latency = createLatency();
+  for (let at = 0; at < 100; at++) observeLatency(latency, at < 90 ? 0.02 : 2);
+  const shop = { service: 'shop', route: 'shop.example.com', requests: 600, errors: 3 };
+
+  beforeEach(async () => {
+    await register('shop', ['shop.example.com:sticky']);
+    await register('blog', ['blog.example.com']);
+    for (const node of ['lb-1', 'lb-2']) await report(node);
+  });
+
+  it('adds up the load balancers, and does not take a silent log for an idle route', async () => {
+    answer('lb-1', [{ seconds: 60, routes: [{ ...shop, latency }], isComplete: false }]);
+    answer('lb-2', [{ seconds: 30, routes: [shop], isComplete: true }]);
+    const { stdout, stderr } = await run('route', 'list', '--traffic');
+    expect(stderr).toBe('');
+    expect(stdout).toMatchInlineSnapshot(`
+      "ROUTE                    SERVICE  HEALTHY  REQ/S  5XX   P50   P99   STATUS
+      blog.example.com         blog     1/1      ?      ?     ?     ?     active
+      shop.example.com:sticky  shop     1/1      30     0.5%  18ms  2.4s  active
+
+      ? means unknown: no load balancer reported a request in the last minute.
+      "
+    `);
+    expect((await client.getPrefix('/_roster/traffic/')).kvs).toEqual([]);
+  });
+
+  it('shows zero only if every load balancer confirms it', async () => {
+    answer('lb-1', [{ seconds: 60, routes: [shop], isComplete: true }]);
+    const partial = await run('route', 'list', '--traffic');
+    expect(partial.stderr).toContain('no request counts from lb-2');
+    expect(partial.stdout).toMatch(/blog +1\/1 +\? +\? .*shop +1\/1 +>=10 +0.5% +\? /s);
+    answer('lb-2', [{ seconds: 60, routes: [], isComplete: true }]);
+    expect((await run('route', 'list', '--traffic')).stdout).toMatch(/blog +1\/1 +0 +- .*shop +1\/1 +10 /s);
+  });
+});
 
 describe('route list URL', () => {
   it('names the route, the forwarded path, and only the instances in use', async () => {
