@@ -28,7 +28,9 @@ class RouteLatency extends Histogram {
   }
 
   override async get(): ReturnType<Histogram['get']> {
-    const timed = this.#listRoutes().flatMap(({ service, route, latency }) => (latency ? { service, route, latency } : []));
+    const timed = this.#listRoutes().flatMap(({ service, route, latency }) =>
+      latency ? { service, route, latency } : [],
+    );
     const values = timed.slice(0, LATENCY_ROUTES_MAX).flatMap(({ latency, ...labels }) => {
       let count = 0;
       const buckets = BUCKET_LABELS.map((le, at) => {

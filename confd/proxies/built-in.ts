@@ -26,7 +26,15 @@ export function renderBuiltIn(
     certificateChoices: () => new Map(),
   };
   const template = compileTemplate(TEMPLATE_NAME, Buffer.from(PROXIES[options.name].formatTemplate(options)), 'go');
-  const sources = { settings: options, routes, includes, judge: acceptAll, standalone, saveTable: undefined, definesRequestIds: true };
+  const sources = {
+    settings: options,
+    routes,
+    includes,
+    judge: acceptAll,
+    standalone,
+    saveTable: undefined,
+    definesRequestIds: true,
+  };
   const proxy = buildTemplateData({ ...sources, exportCertificates: () => certificates?.directory ?? '' }).data;
   const inputs = { names: new NameCache(), now: new Date(), routes, proxy };
   return template.render(new TrackingReader(new KeyTree(), '', []), inputs).toString();

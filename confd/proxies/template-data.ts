@@ -53,7 +53,10 @@ export function buildTemplateData(sources: DataSources): { data: TemplateData; r
   const included = applyIncludes(judge ? routes.sitesWithOptions() : routes.sites(), includes);
   const { sites, refusals } = applyOptions(included, { includes, settings, judge: judge ?? acceptAll });
   const global = includes.texts.get(GLOBAL) ?? '';
-  const adapted = settings.name === 'nginx' ? adaptSites(sites, global, sources.definesRequestIds) : { sites, global, removesAliases: true };
+  const adapted =
+    settings.name === 'nginx'
+      ? adaptSites(sites, global, sources.definesRequestIds)
+      : { sites, global, removesAliases: true };
   return { data: describe(adapted, sources), refusals };
 }
 

@@ -6,7 +6,13 @@ import type { Command } from '../../lib/process/command.ts';
 import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { MIN_AVAILABLE_MAX, PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
-import { ACCESS_LOG_FORMATS, DEFAULT_PROXY_SETTINGS, PROXY_NAMES, UPSTREAM_CA, UPSTREAM_CA_SYNTAX } from '../proxies/common/settings.ts';
+import {
+  ACCESS_LOG_FORMATS,
+  DEFAULT_PROXY_SETTINGS,
+  PROXY_NAMES,
+  UPSTREAM_CA,
+  UPSTREAM_CA_SYNTAX,
+} from '../proxies/common/settings.ts';
 import { parseTrustedProxies } from '../proxies/common/trusted-proxies.ts';
 import { lookupGid, lookupUid } from './owner.ts';
 

@@ -58,7 +58,14 @@ export class LogCounter implements RequestCounter {
       const name = request.route || findService(request.attempts[0]?.endpoint ?? '');
       if (name === undefined) continue;
       if (!backends.has(name))
-        backends.set(name, { responses: { ...NO_RESPONSES }, successes: 0, seconds: 0, latency: createLatency(), servers: new Map(), scale });
+        backends.set(name, {
+          responses: { ...NO_RESPONSES },
+          successes: 0,
+          seconds: 0,
+          latency: createLatency(),
+          servers: new Map(),
+          scale,
+        });
       add(backends.get(name)!, request);
     }
     return backends;

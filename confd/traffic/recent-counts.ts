@@ -35,7 +35,8 @@ export class RecentCounts {
   read(service: string | undefined): CountedWindow {
     const totals: Totals = new Map();
     for (const slice of this.#slices)
-      for (const counts of slice.totals.values()) if (counts.service === (service ?? counts.service)) add(totals, counts);
+      for (const counts of slice.totals.values())
+        if (counts.service === (service ?? counts.service)) add(totals, counts);
     return {
       seconds: this.#slices.reduce((sum, { seconds }) => sum + seconds, 0),
       routes: [...totals.values()].sort((a, b) => b.requests - a.requests).slice(0, ANSWERED_ROUTES_MAX),

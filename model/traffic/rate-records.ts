@@ -63,10 +63,16 @@ function isWindow(value: unknown): value is CountedWindow {
 function isRouteCounts(value: unknown): boolean {
   if (!isObject(value)) return false;
   const { service, route, requests, errors, latency } = value;
-  return [service, route].every(isString) && [requests, errors].every(isCount) && (latency === undefined || isLatency(latency));
+  return (
+    [service, route].every(isString) &&
+    [requests, errors].every(isCount) &&
+    (latency === undefined || isLatency(latency))
+  );
 }
 
 function isLatency(value: unknown): boolean {
   if (!isObject(value) || !Array.isArray(value.counts)) return false;
-  return value.counts.length === LATENCY_BOUNDS_MS.length + 1 && value.counts.every(isCount) && isSeconds(value.seconds);
+  return (
+    value.counts.length === LATENCY_BOUNDS_MS.length + 1 && value.counts.every(isCount) && isSeconds(value.seconds)
+  );
 }

@@ -20,14 +20,19 @@ export function createRateFinder(
   windows: readonly CountedWindow[],
   isEveryProxy: boolean,
 ): (service: string, route: string) => RouteRates {
-  const entries = windows.flatMap(({ seconds, routes }) => (seconds > 0 ? routes.map((each) => ({ ...each, seconds })) : []));
+  const entries = windows.flatMap(({ seconds, routes }) =>
+    seconds > 0 ? routes.map((each) => ({ ...each, seconds })) : [],
+  );
   const byRoute = groupBy(entries, ({ service, route }) => `${service} ${route}`);
   const isComplete = isEveryProxy && windows.length > 0 && windows.every((each) => each.isComplete && each.seconds > 0);
   return (service, route) => {
     const own = byRoute.get(`${service} ${route}`) ?? [];
     const rate = own.reduce((sum, { requests, seconds }) => sum + requests / seconds, 0);
     if (rate === 0) return { ...UNKNOWN_RATES, requestsPerSecond: isComplete ? 0 : null };
-    const { counts } = own.reduce((total, { latency }) => (latency ? addLatency(total, latency) : total), createLatency());
+    const { counts } = own.reduce(
+      (total, { latency }) => (latency ? addLatency(total, latency) : total),
+      createLatency(),
+    );
     return {
       requestsPerSecond: rate,
       errorRatio: own.reduce((sum, { errors, seconds }) => sum + errors / seconds, 0) / rate,

@@ -329,7 +329,12 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     const listRoutes = () => page.getByRole('table').locator('code').allTextContents();
     const answer = region('Who receives this URL');
     const searches = {
-      'https://shop.url.test/api/v2/users': ['shop.url.test/api/v2', 'shop.url.test/api', 'shop.url.test', '*.url.test'],
+      'https://shop.url.test/api/v2/users': [
+        'shop.url.test/api/v2',
+        'shop.url.test/api',
+        'shop.url.test',
+        '*.url.test',
+      ],
       'https://shop.url.test/API/users': ['shop.url.test', '*.url.test'],
       'shop.url.test': ['', '/api/v2', '/admin', '/api']
         .map((path) => `shop.url.test${path}`)
@@ -344,7 +349,9 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     }
     await answer.getByText('goes to back, by the route shop.url.test/api:strip.').waitFor();
     expect(await answer.getByRole('listitem').allTextContents()).toEqual(['1 10.0.1.2:80', '2 10.0.1.3:80']);
-    await page.screenshot({ path: '/tmp/b-light.png' }); await page.emulateMedia({ colorScheme: 'dark' }); await page.screenshot({ path: '/tmp/b-dark.png' }); //SHOT
+    await page.screenshot({ path: '/tmp/b-light.png' });
+    await page.emulateMedia({ colorScheme: 'dark' });
+    await page.screenshot({ path: '/tmp/b-dark.png' }); //SHOT
     await page.getByRole('link', { name: 'back' }).click();
     await region('back').getByText('Declared only by 1').waitFor();
     await page.screenshot({ path: '/tmp/b-svc.png' }); //SHOT

@@ -1,22 +1,24 @@
 /** Runs the checks in the guides to routes against a real HAProxy. */
 import { once } from 'node:events';
+import { createWriteStream } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
 import { it, onTestFinished, type TestContext } from 'vitest';
 import { Balancer } from '../e2e/routes/balancer.ts';
 import { requirePeers } from '../support/peers.ts';
 import { findBlockAfter, followPage, formatWaitLoop, readPage } from './pages.ts';
 
 /** `routes` are keyed by service. Each service gets one instance. */
-async function startBalancer(context: TestContext, routes: Record<string, string>) {
+async function startBalancer(context: TestContext, routes: Record<string, string>, flags: readonly string[] = []) {
   const balancer = new Balancer('haproxy', requirePeers(context, 'haproxy').haproxy, 'lb1');
   onTestFinished(() => balancer.close());
   await balancer.open();
   await mkdir(balancer.confDir);
   for (const [service, route] of Object.entries(routes)) await balancer.register(`${service}/1`, [route]);
   // With a certificate directory, every host would be reported for its missing certificate.
-  await balancer.start([`--confdir=${balancer.confDir}`, '--certificate-dir=']);
+  await balancer.start([`--confdir=${balancer.confDir}`, '--certificate-dir=', ...flags]);
   return { balancer, endpoint: balancer.store.endpoint, url: `http://127.0.0.1:${balancer.httpPort}/` };
 }
 
@@ -27,7 +29,13 @@ it('docs/routes.md and docs/failover.md show an active route', async (context) =
   await followPage('docs/routes.md', {
     endpoint,
     replace: { 'http://10.0.0.5/': url },
-    steps: { ...WAIT_FOR_ROUTE, curl: { expectedOutput: /"service":"shop"/ } },
+    steps: {
+      'rosterctl route list https': {
+        expectedOutput: /^shop.example.com\/cart goes to shop, by the route .*\n1 +127.0.0.1:\d+ +1\n.*active\n$/s,
+      },
+      'rosterctl route list\n': WAIT_FOR_ROUTE['rosterctl route list'],
+      curl: { expectedOutput: /"service":"shop"/ },
+    },
   });
   // The parser takes keepalived's file for the command's output.
   const expectedOutput = findBlockAfter(readPage('docs/failover.md'), 'Check that both serve the routes', 'text');
@@ -55,7 +63,9 @@ ${formatWaitLoop(`curl --silent --head --header 'Host: admin.example.com' ${url}
 });
 
 it('docs/traffic.md finds a failing instance, and ends the finding by draining it', async (context) => {
-  const { balancer, endpoint, url } = await startBalancer(context, {});
+  const { balancer, endpoint, url } = await startBalancer(context, {}, ['--proxy-log-format=json']);
+  const accessLog = join(balancer.directory, 'access.log');
+  balancer.renderer!.stdout!.pipe(createWriteStream(accessLog));
   const broken = createServer((_request, response) => void response.writeHead(500).end()).listen(0, '127.0.0.1');
   onTestFinished(() => void broken.close());
   await once(broken, 'listening');
@@ -67,7 +77,15 @@ it('docs/traffic.md finds a failing instance, and ends the finding by draining i
   const sendRequests = `curl --silent --header 'Host: shop.example.com' '${url}[1-9]'`;
   await followPage('docs/traffic.md', {
     endpoint,
+    replace: { 'http://10.0.0.5/': url, '/var/log/nginx/roster-access.log': accessLog },
     steps: {
+      'rosterctl route list --traffic': {
+        expectedOutput: /^ROUTE .* REQ\/S .*\nshop.example.com +shop +2\/3 +[\d.]+ +[\d.]+% +\? +\? /,
+      },
+      grep: {
+        before: formatWaitLoop(`grep check-1402 ${accessLog}`),
+        expectedOutput: /^\{"time":"[^"]+","request_id":"check-1402",.*"status":200,.*"instance_id":"shop-[12]"\}\n$/,
+      },
       'rosterctl failing shop\n': {
         before: `mkdir services
 echo '${definitions.join('\n')}' > services/shop.toml

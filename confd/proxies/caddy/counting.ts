@@ -7,7 +7,15 @@ const OTHER_LOGGERS = 'admin events pki tls http.acme_client http.auto_https htt
 /** Enough of an error message to recognize a failed connection. The rest may contain a client's address. */
 const ERROR_START = '.?.?.?.?';
 
-const UNCOUNTED_FIELDS = ['request', 'resp_headers', 'size', 'bytes_read', 'uuid', 'request_id', ...Object.keys(JSON_FIELDS)];
+const UNCOUNTED_FIELDS = [
+  'request',
+  'resp_headers',
+  'size',
+  'bytes_read',
+  'uuid',
+  'request_id',
+  ...Object.keys(JSON_FIELDS),
+];
 
 /** Including the access log would take it away from the default logger, which is right only if it is turned off. */
 export function formatCountsLogger({ hasAccessLog }: TemplateOptions): string {

@@ -16,7 +16,8 @@ const SET_HEADER = `set-header ${REQUEST_ID_HEADER} %[${ID}]`;
 const ADOPT_ID = `http-request set-var(txn.request_id) ${HEADER_VALUE} if { ${HEADER_VALUE} -m reg '^${VALID_REQUEST_ID}$' }`;
 
 /** What `option httplog` stands for. */
-const HTTP_LOG = '%ci:%cp [%tr] %ft %b/%s %TR/%Tw/%Tc/%Tr/%Ta %ST %B %CC %CS %tsc %ac/%fc/%bc/%sc/%rc %sq/%bq %hr %hs %{+Q}r';
+const HTTP_LOG =
+  '%ci:%cp [%tr] %ft %b/%s %TR/%Tw/%Tc/%Tr/%Ta %ST %B %CC %CS %tsc %ac/%fc/%bc/%sc/%rc %sq/%bq %hr %hs %{+Q}r';
 
 /** Without the flag, a missing value would be printed as a hyphen. */
 const quote = (sample: string): string => `%{+Q}[${sample}]`;
@@ -56,7 +57,9 @@ export function formatAccessLog(options: TemplateOptions): AccessLog {
   http-request set-var(txn.method) method,concat()
   http-request set-var(txn.uri) pathq,bytes(0,${URI_BYTES_MAX})`;
   return {
-    format: hasAccessLog ? `log-format '${isJson ? `{${json.join()}}` : `${HTTP_LOG} request_id=${quote(ID)}`}'` : 'no log',
+    format: hasAccessLog
+      ? `log-format '${isJson ? `{${json.join()}}` : `${HTTP_LOG} request_id=${quote(ID)}`}'`
+      : 'no log',
     frontendRules: `${isJson ? captures : ''}
   http-request set-var(txn.request_id) uuid()
   ${ADOPT_ID}

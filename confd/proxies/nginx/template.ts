@@ -19,7 +19,14 @@ import {
 } from '../common/setup.ts';
 import { formatLogFormat, formatLogMaps } from './access-log.ts';
 import { IDLE_TIMEOUT } from './connection-pools.ts';
-import { ALIAS_HEADERS, formatBuffering, formatHeaders, formatRetryCondition, ID_HEADERS, REQUEST_HEADERS } from './directives.ts';
+import {
+  ALIAS_HEADERS,
+  formatBuffering,
+  formatHeaders,
+  formatRetryCondition,
+  ID_HEADERS,
+  REQUEST_HEADERS,
+} from './directives.ts';
 import { CHOOSE_ID, RETURN_ID_BY_DEFAULT } from './request-id.ts';
 
 const CONNECTIONS_PER_WORKER = 8_192;

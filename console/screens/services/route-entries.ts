@@ -77,7 +77,8 @@ export function searchRoutes(entries: readonly RouteEntry[], query: string): Rou
   const isUrl = text.includes('/');
   const request = isUrl || text.includes('.') ? parseRequestUrl(text) : undefined;
   if (request === undefined) return { entries: findWords(entries, query) };
-  const rank = ({ parsed }: RouteEntry): number => [request.host, toWildcard(request.host), ''].indexOf(parsed?.host ?? '/');
+  const rank = ({ parsed }: RouteEntry): number =>
+    [request.host, toWildcard(request.host), ''].indexOf(parsed?.host ?? '/');
   const covers = (entry: RouteEntry): boolean => rank(entry) !== -1 && isWithinPath(entry.parsed!.path, request.path);
   // A bare word may be the start of any name.
   if (!isUrl && !entries.some((entry) => rank(entry) !== -1 && entry.parsed?.host !== ''))

@@ -19,7 +19,13 @@ const NOTES_MAX = 5;
 const isSpecificToRoute = ({ state }: RouteOutcome): boolean => isRouteProblem(state) || state === 'unserved';
 
 /** With `answers`, marks the routes that receive the URL. */
-export function RouteTable({ entries, answers }: { entries: readonly RouteEntry[]; answers?: UrlAnswers | undefined }): JSX.Element {
+export function RouteTable({
+  entries,
+  answers,
+}: {
+  entries: readonly RouteEntry[];
+  answers?: UrlAnswers | undefined;
+}): JSX.Element {
   return (
     <>
       <RendererNotes entries={entries} />
@@ -34,7 +40,11 @@ export function RouteTable({ entries, answers }: { entries: readonly RouteEntry[
         </thead>
         <tbody>
           {entries.map((entry) => (
-            <Row key={JSON.stringify([entry.status.route, entry.status.service])} entry={entry} isReceiver={answers !== undefined && isSelected(answers, entry.status)} />
+            <Row
+              key={JSON.stringify([entry.status.route, entry.status.service])}
+              entry={entry}
+              isReceiver={answers !== undefined && isSelected(answers, entry.status)}
+            />
           ))}
         </tbody>
       </table>

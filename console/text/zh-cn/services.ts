@@ -122,10 +122,13 @@ export const services: Readonly<Record<string, string>> = {
   'The instances receive the path {path}.': '实例收到的路径为 {path}。',
   'The path has an invalid percent escape.': '路径包含无效的百分号编码。',
   'The path has a “.” or “..” segment.': '路径包含“.”或“..”段。',
-  'The path selects another route once it is decoded or its slashes are merged.': '路径在解码或合并斜杠后会匹配另一条路由。',
+  'The path selects another route once it is decoded or its slashes are merged.':
+    '路径在解码或合并斜杠后会匹配另一条路由。',
   'An application could read the path as that of a protected route.': '应用可能将该路径解读为受保护路由的路径。',
-  'Some services cannot be read, and one of them may receive the URL instead.': '部分服务无法读取，该 URL 可能由其中某个服务接收。',
-  'The load balancers’ reports are missing or cannot be read, so they may route the URL differently.': '负载均衡器的报告缺失或无法读取，实际路由结果可能不同。',
+  'Some services cannot be read, and one of them may receive the URL instead.':
+    '部分服务无法读取，该 URL 可能由其中某个服务接收。',
+  'The load balancers’ reports are missing or cannot be read, so they may route the URL differently.':
+    '负载均衡器的报告缺失或无法读取，实际路由结果可能不同。',
   'No matching routes.': '没有匹配的路由。',
   'Showing the first {n} routes. Search to find the others.': '仅显示前 {n} 条路由。请通过搜索查找其余路由。',
   'Routes are unknown.': '路由未知。',

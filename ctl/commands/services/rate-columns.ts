@@ -31,7 +31,8 @@ export const RATE_COLUMNS: readonly Column<RatedRoute>[] = [
 export function explainUnknownRates(routes: readonly RatedRoute[]): string[] {
   const all = routes.flatMap(({ rates }) => rates ?? []);
   const reasons = [
-    all.some(({ requestsPerSecond }) => requestsPerSecond === null) && 'no load balancer reported a request in the last minute',
+    all.some(({ requestsPerSecond }) => requestsPerSecond === null) &&
+      'no load balancer reported a request in the last minute',
     all.some(({ errorRatio, p50Ms }) => errorRatio !== null && p50Ms === null) && 'the proxy provides no durations',
   ].filter(Boolean);
   return reasons.length === 0 ? [] : [`${UNKNOWN} means unknown: ${reasons.join(', or ')}.`];

@@ -36,7 +36,9 @@ export async function addRates(
   const balancers = listBalancers(view, traffic);
   const answers = await ask(context, service, balancers).catch((error) => {
     if (!isDenial(error)) throw error;
-    context.warn(`Warning: the traffic is unknown, because asking for it requires write permission on ${TRAFFIC_PREFIX}`);
+    context.warn(
+      `Warning: the traffic is unknown, because asking for it requires write permission on ${TRAFFIC_PREFIX}`,
+    );
   });
   const counting = answers?.filter(({ windows }) => windows.length > 0 && windows.every(({ seconds }) => seconds > 0));
   const missing = listMissing(balancers, counting ?? []);
@@ -69,13 +71,20 @@ const listMissing = (balancers: Balancers, answers: readonly RateAnswer[]): stri
     .flatMap(([name, count]) => (answers.filter(({ node }) => node === name).length < count ? name : []))
     .sort(compareNames);
 
-async function ask({ client, call }: Context, service: string | undefined, balancers: Balancers): Promise<RateAnswer[]> {
+async function ask(
+  { client, call }: Context,
+  service: string | undefined,
+  balancers: Balancers,
+): Promise<RateAnswer[]> {
   if (balancers.size === 0) return [];
   const query = randomUUID();
   const answers = new Map<string, RateAnswer>();
   const lease = await client.keepLease(LEASE_SECONDS, call);
   try {
-    const { header } = await client.put(QUERIES_PREFIX + query, JSON.stringify({ service }), { ...call, lease: lease.id });
+    const { header } = await client.put(QUERIES_PREFIX + query, JSON.stringify({ service }), {
+      ...call,
+      lease: lease.id,
+    });
     const signal = AbortSignal.timeout(WAIT_MS);
     const options = { prefix: true, start_revision: header?.revision ?? 0, signal };
     for await (const item of client.watch(formatAnswersPrefix(query), options)) {

@@ -36,7 +36,8 @@ export function addRouteCommand(program: Command, context: Context): void {
       "\nA route is active only if a renderer's report confirms it.\nRenderers are named where they disagree. A retained route answers 503 for an\nhour after its last instance has left. The status also shows whether the host's\ncertificate is pending or has a problem. Exits with code 0 whatever the status.\n\nWith a URL, shows the route and the instances that receive it.\n\nExamples:\n  $ rosterctl route list shop\n  $ rosterctl route list https://shop.example.com/api/users",
     )
     .action((subject: string | undefined, { traffic = false }: { traffic?: boolean }) =>
- subject?.includes('/') ? showUrl(context, subject, traffic) : showRoutes(context, subject, traffic));
+      subject?.includes('/') ? showUrl(context, subject, traffic) : showRoutes(context, subject, traffic),
+    );
   route
     .command('move <route> <service>')
     .description('Gives a route to another service that declares it')

@@ -177,7 +177,10 @@ const template: FieldDescriptions<typeof shape> = {
   proxy_https_port: { type: 'integer', default: 443, description: "The built-in template's port for HTTPS." },
   proxy_access_log: { type: 'boolean', default: true, description: 'Whether the built-in template logs requests.' },
   proxy_log_format: {
- type: 'string', default: 'default', description: "The format of the access log: the proxy's own (`default`), or `json`." },
+    type: 'string',
+    default: 'default',
+    description: "The format of the access log: the proxy's own (`default`), or `json`.",
+  },
   proxy_old_worker_timeout: {
     type: 'duration',
     default: '24h',

@@ -63,7 +63,10 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
       const { status, service, url } = await balancer.fetch(...(request.split(' ') as [string, string]));
       actual[request] = status === 200 ? `${service} ${url}` : status;
       if (status !== 508)
-        expect(await balancer.predict(...(request.split(' ') as [string, string])), request).toEqual({ status, service });
+        expect(await balancer.predict(...(request.split(' ') as [string, string])), request).toEqual({
+          status,
+          service,
+        });
     }
     expect(actual).toEqual(expected);
     await eventually(async () => (await balancer.readReport())!.routing!.unserved).toEqual([]);
@@ -107,7 +110,10 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
         const { status, service, url: received } = await balancer.fetch(host, url);
         const expected = oracle.predict(declarations, domains, host, url);
         expect({ status, service, url: received }, `seed ${seed}: ${host} ${url}`).toEqual(expected);
-        expect(await balancer.predict(host, url), `route list, seed ${seed}: ${host} ${url}`).toEqual({ status, service });
+        expect(await balancer.predict(host, url), `route list, seed ${seed}: ${host} ${url}`).toEqual({
+          status,
+          service,
+        });
         statuses.add(status);
       }
     }

@@ -121,7 +121,10 @@ describe.each(selectBuilds([...DEBIAN_BUILDS, 'caddy-newest']))('%s', (peer, bui
       const { received, returned } = await send('a.localhost', '/', { headers: { [HEADER]: id } });
       expect([id, received, returned]).toEqual([id, [expect.stringMatching(GENERATED)], received]);
     }
-    for (const ids of [['good', 'b"ad'], ['b"ad', 'good']]) {
+    for (const ids of [
+      ['good', 'b"ad'],
+      ['b"ad', 'good'],
+    ]) {
       const { received, returned } = await send('a.localhost', '/', { headers: { [HEADER]: ids } });
       expect([received, returned]).toEqual([[expect.stringMatching(/^[\w-]+$/)], received]);
     }
@@ -174,7 +177,10 @@ describe.each(selectBuilds([...DEBIAN_BUILDS, 'caddy-newest']))('%s', (peer, bui
       const sick = { uri: '/sick', route: 'a.localhost/sick', status: 503 };
       expect(await log('a.localhost', '/sick')).toEqual({ ...unserved, ...sick });
       expect(await log('c.localhost', uri)).toEqual({ ...unserved, host: 'c.localhost', route: '', status: 404 });
-      expect(await log('a.localhost', '/dead')).toMatchObject({ route: 'a.localhost/dead', status: expect.toBeOneOf([502, 503]) });
+      expect(await log('a.localhost', '/dead')).toMatchObject({
+        route: 'a.localhost/dead',
+        status: expect.toBeOneOf([502, 503]),
+      });
       expect(await log('b.localhost', `/${'"'.repeat(5_000)}`)).toMatchObject({ instance_id: 'a__b___c__d_' });
 
       const { reloads } = (await balancer.readReport())!;

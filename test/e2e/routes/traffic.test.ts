@@ -204,9 +204,16 @@ describe.for(only('nginx', 'haproxy', 'caddy'))('the rates of %s', { concurrent:
     for (const name of ['shop', 'blog']) repeat(() => balancer.ask(`${name}.test`), context);
     const isTimed = build.proxy !== 'haproxy';
     const latency = isTimed ? expect.any(Number) : null;
-    const busy = { requestsPerSecond: expect.toSatisfy((rate) => rate > 0), p50Ms: latency, p99Ms: latency, missing: [] };
+    const busy = {
+      requestsPerSecond: expect.toSatisfy((rate) => rate > 0),
+      p50Ms: latency,
+      p99Ms: latency,
+      missing: [],
+    };
     await until(async () => {
-      const routes = JSON.parse(await balancer.ctl('route', 'list', '--traffic', '-w', 'json')) as { traffic: object }[];
+      const routes = JSON.parse(await balancer.ctl('route', 'list', '--traffic', '-w', 'json')) as {
+        traffic: object;
+      }[];
       expect(routes.map(({ traffic }) => traffic)).toEqual([
         { ...busy, errorRatio: 1 },
         { requestsPerSecond: isTimed ? null : 0, errorRatio: null, p50Ms: null, p99Ms: null, missing: [] },
@@ -286,6 +293,14 @@ describe.for(only('haproxy'))('real requests through %s', { concurrent: true }, 
     );
     expect(stdout + failing.stdout).not.toContain('rival');
     await until(async () => expect((await cluster.asRoot('failing rival')).stdout).toContain('requests for'), 500);
+
+    const denied = await cluster.ctl('route list --traffic', { env });
+    expect([denied.code, denied.stderr]).toEqual([0, expect.stringContaining('requires write permission')]);
+    expect(denied.stdout).toMatch(/^shop.test +shop +1\/1 +\? +\? /m);
+    await until(async () => {
+      expect((await cluster.asRoot('route list --traffic shop')).stdout).toMatch(/^shop.test +shop +1\/1 +0 +- /m);
+    }, 500);
+    expect((await cluster.ctl('route list shop.test/', { env })).stderr).toContain('some services cannot be read');
 
     const key = `${TRAFFIC_PREFIX}rival/finding/x`;
     expect((await cluster.ctl(`get --prefix ${TRAFFIC_PREFIX}rival/`, { env })).code).toBe(1);
