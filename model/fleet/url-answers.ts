@@ -1,5 +1,5 @@
 /** What each load balancer does with a URL. Shown by the CLI and the console. */
-import { compareNames, groupBy } from '../grouping.ts';
+import { compareNames } from '../grouping.ts';
 import type { RoutedInstance } from '../routes/claims.ts';
 import { matchRequest, type PathFault, type RouteRequest } from '../routes/match.ts';
 import { formatRoute, formatRouteKey, formatVariant, parseRouteOrPlaceholder } from '../routes/route.ts';
@@ -47,15 +47,17 @@ export function answerUrl(sources: RouteSources, request: RouteRequest): UrlAnsw
   const renderers = listRouteRenderers(sources.files, sources.nodes, sources.hasAllFiles);
   const instances = groupRoutedInstances(sources.records);
   // Most renderers report the same, so each distinct report is evaluated once.
-  const evaluated = [...groupBy(renderers, ({ routing }) => JSON.stringify(routing)).values()].map((alike) => ({
-    names: alike.flatMap(({ name }) => name ?? []),
-    answer: answerRequest(alike[0]!, instances, request),
-  }));
-  const groups = [...groupBy(evaluated, ({ answer }) => JSON.stringify(answer)).values()];
-  const answers = groups.map((alike) => ({
-    renderers: groups.length === 1 ? [] : alike.flatMap(({ names }) => names).sort(compareNames),
-    ...alike[0]!.answer,
-  }));
+  const evaluations = new Map<string, Omit<UrlAnswer, 'renderers'>>();
+  const groups = new Map<string, UrlAnswer>();
+  for (const renderer of renderers) {
+    const routing = JSON.stringify(renderer.routing);
+    const answer = evaluations.get(routing) ?? answerRequest(renderer, instances, request);
+    evaluations.set(routing, answer);
+    const key = JSON.stringify(answer);
+    const names = [...(groups.get(key)?.renderers ?? []), renderer.name ?? ''];
+    groups.set(key, { renderers: names.sort(compareNames), ...answer });
+  }
+  const answers = [...groups.values()].map((each) => (groups.size === 1 ? { ...each, renderers: [] } : each));
   const hasPolicies = sources.hasAllFiles && renderers.every(({ routing }) => routing !== PERMISSIVE_ROUTING);
   return { answers, doubt: !sources.hasAllServices ? 'services' : hasPolicies ? undefined : 'renderers' };
 }

@@ -12,15 +12,16 @@ export interface Latency {
 export const createLatency = (): Latency => ({ counts: Array(LATENCY_BOUNDS_MS.length + 1).fill(0), seconds: 0 });
 
 export function observeLatency(latency: Latency, seconds: number): void {
-  let bucket = 0;
-  while (bucket < LATENCY_BOUNDS_MS.length && seconds > LATENCY_BOUNDS_MS[bucket]! / 1_000) bucket++;
-  latency.counts[bucket]!++;
+  const found = LATENCY_BOUNDS_MS.findIndex((ms) => seconds <= ms / 1_000);
+  const bucket = found === -1 ? LATENCY_BOUNDS_MS.length : found;
+  latency.counts[bucket] = (latency.counts[bucket] ?? 0) + 1;
   latency.seconds += seconds;
 }
 
 /** `scale` extrapolates from a sample. */
 export function addLatency(total: Latency, { counts, seconds }: Latency, scale = 1): Latency {
-  for (const [bucket, count] of counts.entries()) total.counts[bucket]! += Math.round(count * scale);
+  for (const [bucket, count] of counts.entries())
+    total.counts[bucket] = (total.counts[bucket] ?? 0) + Math.round(count * scale);
   total.seconds += seconds * scale;
   return total;
 }

@@ -564,7 +564,14 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     ...BASIC_LIBRARIES,
     'lib/process',
   ],
-  'confd/traffic': ['confd/reload/haproxy/session.ts', 'client', 'model', ...BASIC_LIBRARIES, 'core/errors.ts'],
+  'confd/traffic': [
+    'confd/reload/haproxy/session.ts',
+    'client',
+    'model',
+    ...BASIC_LIBRARIES,
+    'core/errors.ts',
+    'core/util/bytes.ts',
+  ],
   'confd/render': [
     'confd/traffic',
     'confd/routes',

@@ -156,7 +156,11 @@ it.each([
     const select = (pattern: RegExp) =>
       children!.map(({ words }) => words.join(' ')).filter((line) => pattern.test(line));
     expect(select(/^(?:allow|deny)/)).toEqual(['allow 192.0.2.0/24', 'deny all', 'allow 10.0.0.1']);
-    expect(select(/^add_header/)).toEqual(['add_header Host 1', 'add_header Own 1']);
+    expect(select(/^add_header/)).toEqual([
+      'add_header Host 1',
+      'add_header Own 1',
+      'add_header X-Request-ID $roster_reply_id always',
+    ]);
     expect(select(/^limit_req/)).toEqual(['limit_req zone=global', 'limit_req zone=own']);
     expect(select(/^error_page 40/)).toEqual(['error_page 401 = @login', 'error_page 403 = @page']);
     expect(select(new RegExp(`^${module}_set_header (?:host|X-Host|X-Real-IP) `, 'i')).sort()).toEqual(
