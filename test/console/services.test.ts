@@ -312,51 +312,6 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
       .waitFor();
   });
 
-  it('says which route and instances receive a URL, and which instances declare a route', async () => {
-    const routes = {
-      'front/1': ['shop.url.test', 'myshop.url.test', '*.url.test'],
-      'back/1': ['shop.url.test/api:strip', 'shop.url.test/admin'],
-      'back/2': ['shop.url.test/api:strip'],
-      'next/1': ['shop.url.test/api/v2'],
-    };
-    onTestFinished(async () => {
-      for (const key of Object.keys(routes)) await remove(`/catalog/${key}`);
-    });
-    for (const [at, [key, own]] of Object.entries(routes).entries())
-      await put(`/catalog/${key}`, { ip: `10.0.1.${at + 1}`, port: 80, routes: own });
-    await open('services?view=routes');
-    const search = page.getByLabel('Search routes');
-    const listRoutes = () => page.getByRole('table').locator('code').allTextContents();
-    const answer = region('Who receives this URL');
-    const searches = {
-      'https://shop.url.test/api/v2/users': [
-        'shop.url.test/api/v2',
-        'shop.url.test/api',
-        'shop.url.test',
-        '*.url.test',
-      ],
-      'https://shop.url.test/API/users': ['shop.url.test', '*.url.test'],
-      'shop.url.test': ['', '/api/v2', '/admin', '/api']
-        .map((path) => `shop.url.test${path}`)
-        .concat('*.url.test', 'myshop.url.test'),
-      'shop.url.test/api/x': ['shop.url.test/api', 'shop.url.test', '*.url.test'],
-    };
-    for (const [query, expected] of Object.entries(searches)) {
-      await search.fill(query);
-      await expect.poll(listRoutes).toEqual(expected);
-      const marked = page.getByRole('row').filter({ hasText: 'Selected for this URL' });
-      expect(await marked.locator('code').allTextContents()).toEqual(expected.slice(0, 1));
-    }
-    await answer.getByText('goes to back, by the route shop.url.test/api:strip.').waitFor();
-    expect(await answer.getByRole('listitem').allTextContents()).toEqual(['1 10.0.1.2:80', '2 10.0.1.3:80']);
-    await page.screenshot({ path: '/tmp/b-light.png' });
-    await page.emulateMedia({ colorScheme: 'dark' });
-    await page.screenshot({ path: '/tmp/b-dark.png' }); //SHOT
-    await page.getByRole('link', { name: 'back' }).click();
-    await region('back').getByText('Declared only by 1').waitFor();
-    await page.screenshot({ path: '/tmp/b-svc.png' }); //SHOT
-  });
-
   it('shows the certificates of routes, and their problems on the overview and the file', async () => {
     const policy = { domains: {}, allowHostless: true, allowLoopback: true };
     const expiresMs = Date.UTC(2099, 5, 15, 12);
@@ -434,6 +389,47 @@ describe.skipIf(chromiumPath === undefined)('services and files in Chromium', ()
     engine.start('new', { Name: '/web-1' });
     await row.getByText('Unchecked', { exact: true }).waitFor();
     expect(await get('/_roster/overrides/web/host-9:web-1:80')).toBe('{"weight":4}');
+  });
+
+  it('says which route and instances receive a URL, and which instances declare a route', async () => {
+    const routes = {
+      'front/1': ['shop.url.test', 'myshop.url.test', '*.url.test'],
+      'back/1': ['shop.url.test/api:strip', 'shop.url.test/admin'],
+      'back/2': ['shop.url.test/api:strip'],
+      'next/1': ['shop.url.test/api/v2'],
+    };
+    onTestFinished(async () => {
+      for (const key of Object.keys(routes)) await remove(`/catalog/${key}`);
+    });
+    for (const [at, [key, own]] of Object.entries(routes).entries())
+      await put(`/catalog/${key}`, { ip: `10.0.1.${at + 1}`, port: 80, routes: own });
+    await open('services?view=routes');
+    const search = page.getByLabel('Search routes');
+    const listRoutes = () => page.getByRole('table').locator('code').allTextContents();
+    const answer = region('Who receives this URL');
+    const searches = {
+      'https://shop.url.test/api/v2/users': [
+        'shop.url.test/api/v2',
+        'shop.url.test/api',
+        'shop.url.test',
+        '*.url.test',
+      ],
+      'https://shop.url.test/API/users': ['shop.url.test', '*.url.test'],
+      'shop.url.test': ['', '/api/v2', '/admin', '/api']
+        .map((path) => `shop.url.test${path}`)
+        .concat('*.url.test', 'myshop.url.test'),
+      'shop.url.test/api/x': ['shop.url.test/api', 'shop.url.test', '*.url.test'],
+    };
+    for (const [query, expected] of Object.entries(searches)) {
+      await search.fill(query);
+      await expect.poll(listRoutes).toEqual(expected);
+      const marked = page.getByRole('row').filter({ hasText: 'Selected for this URL' });
+      expect(await marked.locator('code').allTextContents()).toEqual(expected.slice(0, 1));
+    }
+    await answer.getByText('goes to back, by the route shop.url.test/api:strip.').waitFor();
+    expect(await answer.getByRole('listitem').allTextContents()).toEqual(['1 (10.0.1.2:80)', '2 (10.0.1.3:80)']);
+    await page.getByRole('link', { name: 'back' }).click();
+    await region('back').getByText('Declared only by 1').waitFor();
   });
 });
 

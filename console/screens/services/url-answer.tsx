@@ -53,7 +53,7 @@ function Answer({ answer, request }: { answer: UrlAnswer; request: RouteRequest 
       <ul>
         {instances.slice(0, SHOWN_INSTANCES_MAX).map(({ id, address }) => (
           <li key={id}>
-            <code>{escapeInvisible(id)}</code> {address}
+            <code>{escapeInvisible(id)}</code> ({address})
           </li>
         ))}
         {omitted > 0 ? <li>{t('and {n} more', { n: omitted })}</li> : null}
