@@ -80,7 +80,10 @@ function buildSiteView(site: Site, host: string, certificate: string, thumbprint
     exact: site.kind === 'exact',
     certificate,
     // A new ID at the same address must not cause a reload.
-    digest: hash([routesDigest, routes.map(({ servers }) => servers.map(({ instanceId: _, ...server }) => server))]),
+    digest: hash([
+      routesDigest,
+      routes.map(({ servers }) => servers.map((each) => ({ ...each, instanceId: undefined }))),
+    ]),
     routesDigest,
     routes,
   };

@@ -614,7 +614,7 @@ const LOGGING: Row[] = [
         const connection = { ...call, ...site.connect(protocol) };
         for (const _ of range(2)) expect(await site.send(`/?${scheme}`, connection)).toEqual(succeed(call));
         const [first, second] = site.listDeliveries(`/?${scheme}`).map(({ request }) => request.headers);
-        expect(second).toEqual(first);
+        expect(second).toEqual({ ...first, 'x-request-id': expect.stringMatching(/^[\da-f-]{32,36}$/) });
         expect(second).toMatchObject({ 'x-forwarded-proto': scheme, 'x-real-ip': call.localAddress });
         expect(await site.readStatus(`/drop?${scheme}`, connection)).toBe(502);
       }
