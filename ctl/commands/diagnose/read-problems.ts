@@ -1,5 +1,6 @@
 /** Reads the records from which problems follow, and warns about those that the user may not read. */
 import { extractHost } from '../../../model/fleet/certificate-status.ts';
+import { listRoutes } from '../../../model/fleet/listed-routes.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
 import { mayHaveRoutes } from '../../../model/fleet/route-status.ts';
 import type { ProblemRecords } from '../../../model/problems/sources.ts';
@@ -23,7 +24,7 @@ import {
   warnPermissionDenied,
   wasRead,
 } from '../services/read-fleet.ts';
-import { listFiles, listRoutes } from '../services/read-routes.ts';
+import { listFiles, toRouteRecords } from '../services/read-routes.ts';
 import { type ReadableTraffic, readTraffic } from '../services/read-traffic.ts';
 import { STATUS_SOURCES } from '../services/show.ts';
 import { readRollouts } from './rollout-checks.ts';
@@ -69,7 +70,7 @@ async function readView(context: Context, name: string | undefined): Promise<Fle
 }
 
 function warnIfRoutesUnknown(context: Context, view: FleetView, traffic: ReadableTraffic, service?: string): void {
-  const routes = listRoutes(view, traffic, service);
+  const routes = listRoutes(toRouteRecords(view, traffic), service);
   if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   const hosts = new Set(
     routes.flatMap(({ route, isCertificateUnknown }) => (isCertificateUnknown ? extractHost(route) : [])),

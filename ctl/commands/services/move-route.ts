@@ -9,7 +9,8 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { printText, sanitizeForTerminal } from '../../output/columns.ts';
 import { checkNames, formatNameList, isJson, quote } from './format.ts';
 import { type FleetView, readFleet } from './read-fleet.ts';
-import { listRoutes } from './read-routes.ts';
+import { listRoutes } from '../../../model/fleet/listed-routes.ts';
+import { toRouteRecords } from './read-routes.ts';
 import { STATUS_SOURCES } from './show.ts';
 
 export async function moveRoute(context: Context, text: string, service: string, isForced: boolean): Promise<void> {
@@ -20,7 +21,7 @@ export async function moveRoute(context: Context, text: string, service: string,
     throw new CommandError(`invalid route ${quote(text)}: ${parsed.reason}`, Exit.BAD_ARGUMENTS);
   const route = formatRouteKey(parsed);
   const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
-  const statuses = listRoutes(view, buildTraffic([])).filter((status) => {
+  const statuses = listRoutes(toRouteRecords(view, buildTraffic([]))).filter((status) => {
     const declared = parseRouteOrPlaceholder(status.route);
     return declared !== undefined && formatRouteKey(declared) === route;
   });

@@ -19,7 +19,8 @@ import {
   wasRead,
 } from './read-fleet.ts';
 import { addRates } from './read-rates.ts';
-import { listRoutes, toRouteSources } from './read-routes.ts';
+import { listRoutes, toRouteSources } from '../../../model/fleet/listed-routes.ts';
+import { toRouteRecords } from './read-routes.ts';
 import { readTraffic } from './read-traffic.ts';
 import { printRoutes, routeToJson } from './route-table.ts';
 import { printUrlAnswers, URL_DOUBTS } from './route-url.ts';
@@ -57,7 +58,7 @@ async function showRoutes(context: Context, service: string | undefined, withRat
   const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
   const traffic = await readTraffic(context, service);
   if (traffic.verdicts.length === 0) warnIfFilesUnreadable(context, view);
-  const listed = listRoutes(view, traffic, service);
+  const listed = listRoutes(toRouteRecords(view, traffic), service);
   const routes = withRates ? await addRates(context, { view, traffic, service }, listed) : listed;
   if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   warnIfUnregistered(context, view, service);
@@ -88,8 +89,9 @@ async function showUrl(context: Context, url: string, withRates: boolean): Promi
   }
   const view = await readFleet(context, { required: ['instances'], optional: STATUS_SOURCES });
   const traffic = await readTraffic(context);
-  const found = answerUrl(toRouteSources(view, traffic), request);
-  const all = listRoutes(view, traffic);
+  const records = toRouteRecords(view, traffic);
+  const found = answerUrl(toRouteSources(records), request);
+  const all = listRoutes(records);
   const selected = all.filter((route) => isSelected(found, route));
   const routes = withRates ? await addRates(context, { view, traffic }, selected) : selected;
   if (found.doubt !== undefined) context.warn(`Warning: ${URL_DOUBTS[found.doubt]}`);
