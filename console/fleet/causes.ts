@@ -1,4 +1,5 @@
 /** The change that caused a failure. A cause is reported only if the revision history proves it. */
+import type { ServiceStatus } from '../../model/fleet/service-status.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { createLookup } from '../components/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
@@ -16,7 +17,7 @@ import type { FleetProblem } from './problem-text.ts';
 import { formatAuthorName } from './problems.ts';
 import { failures } from './records.ts';
 import { findFailedRender } from './renders.ts';
-import { type FleetService, roots, services } from './services.ts';
+import { roots, services } from './services.ts';
 
 export interface SuspectedChange {
   readonly change: RecordedChange;
@@ -51,7 +52,7 @@ function findChange({ kind, subject, link, since }: FleetProblem): RecordedChang
 /**
  * Finds the service whose unhealthy instances are the only change to the file's keys since its last successful render.
  */
-export function findFailedService(file: RenderedFile): FleetService | undefined {
+export function findFailedService(file: RenderedFile): ServiceStatus | undefined {
   const inputs = findFailedRender(file)?.inputs;
   if (inputs === undefined) return undefined;
   return services.value.find(({ name, instances }) => {

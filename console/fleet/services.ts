@@ -14,9 +14,6 @@ import { withRefCount } from '../store/ref-count.ts';
 import { templates } from '../store/templates.ts';
 import { failures, markers, nodeRecords, PAGE_SIZE, watchRecords } from './records.ts';
 
-export type FleetInstance = InstanceStatus;
-export type FleetService = ServiceStatus;
-
 const prefixesSetting = createSetting('services');
 /** The prefixes under which the agent writes `<name>/<id>`. */
 export const prefixes = signal<readonly string[]>(
@@ -91,7 +88,7 @@ interface CachedService {
   readonly parts: readonly InstancePart[];
   /** The service's holds, serialized for comparison. */
   readonly extras: string;
-  readonly instances: FleetInstance[];
+  readonly instances: InstanceStatus[];
 }
 
 let serviceCache = new Map<string, CachedService>();
@@ -122,11 +119,11 @@ export const fleet = computed(() => {
 
 export const nodes = computed(() => fleet.value.nodes);
 
-let previousServices = new Map<string, FleetService>();
+let previousServices = new Map<string, ServiceStatus>();
 
 /** Each service object keeps its identity until something in it changes. */
-export const services = computed((): readonly FleetService[] => {
-  const next = new Map<string, FleetService>();
+export const services = computed((): readonly ServiceStatus[] => {
+  const next = new Map<string, ServiceStatus>();
   // Renderers use the default layouts, so only those can confirm that a service is missing.
   const seesDefaults = textRoots.value.some((root) => DEFAULT_ROOTS.includes(root));
   const isUnread = mirror.state.value === 'failed' && mirror.pairs.value.size === 0;
@@ -142,15 +139,15 @@ export const services = computed((): readonly FleetService[] => {
   return [...next.values()];
 });
 
-export const countByState = ({ instances }: FleetService, ...states: readonly InstanceState[]): number =>
+export const countByState = ({ instances }: ServiceStatus, ...states: readonly InstanceState[]): number =>
   instances.filter(({ state }) => states.includes(state)).length;
 
 /** Counts instances whose agent has stopped renewing them, whether or not a reader holds them. */
-export const countUnreachable = (service: FleetService): number =>
+export const countUnreachable = (service: ServiceStatus): number =>
   countByState(service, 'expired', 'held') + service.total - service.instances.length;
 
 /** Counts the tick marks that represent a service's instances. */
-export function countTicks(service: FleetService): { passing: number; failing: number; off: number } {
+export function countTicks(service: ServiceStatus): { passing: number; failing: number; off: number } {
   const failing = countByState(service, 'failing') + countUnreachable(service);
   return { passing: service.healthy, failing, off: service.total - service.healthy - failing };
 }

@@ -1,12 +1,11 @@
 /** One-line summaries of check and application output. The full output is shown alongside them. */
-import { parseTime } from '../../model/fleet/instance-status.ts';
+import { type InstanceStatus, parseTime } from '../../model/fleet/instance-status.ts';
 import type { ReportedStaleness } from '../../model/fleet/node-record.ts';
 import type { FailedCheck } from '../../model/services/failure.ts';
 import { fromText, toDisplayText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import type { RenderedFile } from './files.ts';
 import { formatPastTime } from './phrase.ts';
-import type { FleetInstance } from './services.ts';
 
 /** Returns the port from a connection-refused error, if the output contains one. */
 export const parseRefusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
@@ -56,7 +55,7 @@ export function summarizeError(message: string): string {
   return line.length > SUMMARY_LENGTH_MAX ? `${line.slice(0, SUMMARY_LENGTH_MAX)}…` : line;
 }
 
-export const describeError = ({ key, reason }: FleetInstance['errors'][number]): string =>
+export const describeError = ({ key, reason }: InstanceStatus['errors'][number]): string =>
   `${toDisplayText(fromText(key))}: ${reason}`;
 
 export function describeStaleness({ reader, cause, since }: ReportedStaleness): string {

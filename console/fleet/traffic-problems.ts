@@ -1,4 +1,5 @@
 /** The services that fail real requests, as problems. */
+import type { ServiceStatus } from '../../model/fleet/service-status.ts';
 import { computed } from '@preact/signals';
 import { listFailing } from '../../model/fleet/traffic.ts';
 import { groupBy } from '../../model/grouping.ts';
@@ -7,7 +8,7 @@ import type { Finding } from '../../model/traffic/records.ts';
 import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { pluralize, t } from '../text/text.ts';
 import { buildHeadline, type FleetProblem, type ProblemOf, standFor } from './problem-text.ts';
-import { type FleetService, services } from './services.ts';
+import { services } from './services.ts';
 import { explainUnknownFindings } from './traffic.ts';
 
 /** One for each service. */
@@ -18,7 +19,7 @@ export const trafficWarning = computed(() =>
   explainUnknownFindings(services.value.filter(hasRoutes).map(({ name }) => name)),
 );
 
-const hasRoutes = ({ instances }: FleetService): boolean =>
+const hasRoutes = ({ instances }: ServiceStatus): boolean =>
   instances.some(({ instance }) => instance?.routes !== undefined);
 
 export const formatFinding = (finding: Finding): string =>

@@ -30,7 +30,13 @@ export interface RouteRecords {
   readonly nowMs: number;
 }
 
-export function toRouteSources({ services, nodes, records: all, traffic, wasRead }: RouteRecords & Fleet): RouteSources {
+export function toRouteSources({
+  services,
+  nodes,
+  records: all,
+  traffic,
+  wasRead,
+}: RouteRecords & Fleet): RouteSources {
   const records = all.flatMap((part) =>
     part.kind !== 'instance' || part.record instanceof InvalidRecord ? [] : { ...part.record, created: part.created },
   );

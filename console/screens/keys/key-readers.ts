@@ -1,10 +1,11 @@
 /** Finds a key's readers: rendered files, and services that report reading it. */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { useEffect, useMemo } from 'preact/hooks';
 import { readsPrefix } from '../../fleet/file-details.ts';
 import { files, followFiles, type RenderedFile } from '../../fleet/files.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
 import { watchRecords } from '../../fleet/records.ts';
-import { type FleetService, services, watchServices } from '../../fleet/services.ts';
+import { services, watchServices } from '../../fleet/services.ts';
 import { type Bytes, toText } from '../../store/bytes.ts';
 import { language } from '../../text/text.ts';
 
@@ -17,7 +18,7 @@ export function useDependentFiles(key: Bytes): readonly RenderedFile[] {
   );
 }
 
-export function useDependentServices(key: Bytes): readonly FleetService[] {
+export function useDependentServices(key: Bytes): readonly ServiceStatus[] {
   useEffect(() => {
     const stops = [watchRecords(), watchServices()];
     return () => {

@@ -1,4 +1,5 @@
 /** Shows the effects of a key's latest change, with an undo button. */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { isUnchecked, parseTime } from '../../../model/fleet/instance-status.ts';
@@ -14,7 +15,6 @@ import { toPlainText } from '../../fleet/phrase.ts';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import type { Stop } from '../../fleet/rollout-text.ts';
 import { listRolloutsUnder } from '../../fleet/rollouts.ts';
-import type { FleetService } from '../../fleet/services.ts';
 import { findConfiguration, listStops, watchConfigurations, watchReports } from '../../releases/configurations.ts';
 import { buildHref } from '../../routing/route.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
@@ -54,7 +54,7 @@ export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
   );
 }
 
-function buildSteps(change: RecordedChange, services: readonly FleetService[]): TrailStep[] {
+function buildSteps(change: RecordedChange, services: readonly ServiceStatus[]): TrailStep[] {
   const { author, time, type, revision } = change;
   const authorName = formatAuthorName(author);
   const saved =
@@ -123,7 +123,7 @@ function buildFileSteps({ failed, written }: Effects): TrailStep[] {
 
 /** Omits a service that is unhealthy for an unrelated reason. */
 function buildServiceSteps(
-  { name, healthy, total, instances }: FleetService,
+  { name, healthy, total, instances }: ServiceStatus,
   { revision }: RecordedChange,
 ): TrailStep[] {
   const detail = t('{n} of {all}', { n: healthy, all: total });

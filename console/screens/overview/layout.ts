@@ -1,9 +1,9 @@
 /**
  * Layout of the topology diagram, in pixels from its top edge. The store's lines and connectors are derived from it.
  */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import type { RenderedFile } from '../../fleet/files.ts';
 import type { FleetProblem } from '../../fleet/problem-text.ts';
-import type { FleetService } from '../../fleet/services.ts';
 import { fromText } from '../../store/bytes.ts';
 
 /** Row heights for a service, a file, and any failing item. The first two are odd so that a 1 px line stays sharp. */
@@ -31,7 +31,7 @@ const HOST_GAP_MIN = 15;
 const FILES_TOP_MAX = 112;
 
 export interface ServiceRow {
-  readonly service: FleetService;
+  readonly service: ServiceStatus;
   readonly problem: FleetProblem | undefined;
   readonly top: number;
   readonly wire: number;
@@ -39,7 +39,7 @@ export interface ServiceRow {
 
 /** A run of healthy services, drawn without labels. */
 export interface Band {
-  readonly services: readonly FleetService[];
+  readonly services: readonly ServiceStatus[];
   readonly top: number;
   readonly height: number;
 }
@@ -71,7 +71,7 @@ export interface OverviewLayout {
 export const isBand = (row: ServiceRow | Band): row is Band => 'services' in row;
 
 export function computeLayout(
-  services: readonly FleetService[],
+  services: readonly ServiceStatus[],
   files: readonly RenderedFile[],
   problems: readonly FleetProblem[],
 ): OverviewLayout {
@@ -89,12 +89,12 @@ export function computeLayout(
   return { ...left, hosts, moreHosts, height: Math.max(left.height, last === undefined ? 0 : last.top + last.height) };
 }
 
-function layOutServices(services: readonly FleetService[], problems: ReadonlyMap<string, FleetProblem>) {
+function layOutServices(services: readonly ServiceStatus[], problems: ReadonlyMap<string, FleetProblem>) {
   const isCrowded = services.length > LABELED_SERVICES_MAX;
   const thin = Math.min(THIN_WIRE_HEIGHT, THIN_WIRES_HEIGHT_MAX / Math.max(1, services.length - problems.size));
   const rows: (ServiceRow | Band)[] = [];
   let [top, shown, moreBroken] = [0, 0, 0];
-  let healthy: FleetService[] = [];
+  let healthy: ServiceStatus[] = [];
   const closeBand = () => {
     if (healthy.length === 0) return;
     const height = Math.max(

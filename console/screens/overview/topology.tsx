@@ -1,13 +1,14 @@
 /**
  * The topology diagram: services register in the store, files are rendered from the store, and proxies read the files.
  */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { files } from '../../fleet/files.ts';
 import { cluster, quorum } from '../../fleet/members.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
-import { type FleetService, services } from '../../fleet/services.ts';
+import { services } from '../../fleet/services.ts';
 import { explainUnknownFiles, explainUnknownServices } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { formatNumber, pluralize, t } from '../../text/text.ts';
@@ -49,7 +50,7 @@ function ServiceHeadings({
   all: services,
   since,
 }: {
-  all: readonly FleetService[];
+  all: readonly ServiceStatus[];
   since: number | null | undefined;
 }): JSX.Element {
   const total = services.reduce((sum, service) => sum + service.total, 0);

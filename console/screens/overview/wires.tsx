@@ -1,8 +1,8 @@
 /** Left side of the topology diagram: one wire per service. */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { FleetProblem } from '../../fleet/problem-text.ts';
-import type { FleetService } from '../../fleet/services.ts';
 import { buildHref } from '../../routing/route.ts';
 import { pluralize, t } from '../../text/text.ts';
 import { createHoverProps } from './hover.ts';
@@ -58,7 +58,7 @@ function LazyThinWires({ band }: { band: Band }): JSX.Element {
   );
 }
 
-function describeServiceProblem({ instances, total }: FleetService, { why, title, summary }: FleetProblem): string {
+function describeServiceProblem({ instances, total }: ServiceStatus, { why, title, summary }: FleetProblem): string {
   if (summary !== undefined) return summary;
   const failing = instances.filter(({ state }) => state === 'failing').length;
   if (failing === 0) return why || title;

@@ -1,6 +1,6 @@
 /** Shortens the output of failing checks for display in lists. */
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { FailedCheck } from '../../../model/services/failure.ts';
-import type { FleetInstance } from '../../fleet/services.ts';
 import { parseRefusedPort } from '../../fleet/summaries.ts';
 import { t } from '../../text/text.ts';
 
@@ -10,7 +10,7 @@ export function summarizeCheck({ output }: FailedCheck): string {
 }
 
 /** Returns the most common output, or an empty string if no agent has reported any. */
-export function summarizeFailures(instances: readonly FleetInstance[]): string {
+export function summarizeFailures(instances: readonly InstanceStatus[]): string {
   const counts = new Map<string, number>();
   for (const { checks } of instances) {
     if (checks[0] === undefined) continue;

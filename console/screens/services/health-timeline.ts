@@ -1,5 +1,5 @@
 /** Converts an instance's recent health history into time spans for drawing. */
-import type { FleetInstance } from '../../fleet/services.ts';
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { parseInstanceId } from './recoveries.ts';
 import type { ServiceHistory } from './service-history.ts';
@@ -18,7 +18,7 @@ export interface HealthTimeline {
 }
 
 export function buildTimeline(
-  { id, state, since }: FleetInstance,
+  { id, state, since }: InstanceStatus,
   past: ServiceHistory,
   from: number,
   now: number,

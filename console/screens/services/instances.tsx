@@ -1,11 +1,11 @@
 /** A service's instance table: where each instance runs, its recent health, and the available actions. */
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { formatPastTime } from '../../fleet/phrase.ts';
 import { formatAuthorName } from '../../fleet/problems.ts';
-import type { FleetInstance } from '../../fleet/services.ts';
 import { describeError } from '../../fleet/summaries.ts';
 import { findingsByService } from '../../fleet/traffic.ts';
 import { buildHref } from '../../routing/route.ts';
@@ -30,7 +30,7 @@ const ROWS_PER_BATCH = 100;
 const COLUMNS_MAX = 8;
 
 export interface InstancesProps {
-  readonly instances: readonly FleetInstance[];
+  readonly instances: readonly InstanceStatus[];
   readonly history: ServiceHistory;
   /** Undefined if the user lacks permission to set overrides. */
   readonly onAsk: ((question: OverrideRequest) => void) | undefined;
@@ -98,10 +98,10 @@ export function Instances({ instances, history, onAsk, isOff }: InstancesProps):
 }
 
 /** An instance that is out of service will use its override's weight when it is resumed. */
-const findWeight = ({ weight, isInUse, override }: FleetInstance): number | undefined =>
+const findWeight = ({ weight, isInUse, override }: InstanceStatus): number | undefined =>
   isInUse ? weight : (override.weight ?? weight);
 
-function listDetails({ checks, errors, heldBy, isOverridePending }: FleetInstance): string[] {
+function listDetails({ checks, errors, heldBy, isOverridePending }: InstanceStatus): string[] {
   return [
     ...(heldBy.length === 0
       ? []
@@ -113,7 +113,7 @@ function listDetails({ checks, errors, heldBy, isOverridePending }: FleetInstanc
 }
 
 interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
-  readonly instance: FleetInstance;
+  readonly instance: InstanceStatus;
   readonly label: string;
   readonly has: Readonly<Record<'zone' | 'release' | 'weight', boolean>>;
   readonly now: number;
@@ -213,7 +213,7 @@ function Row({ instance, label: name, has, now, at, isWeightOutlier, course, onA
 }
 
 interface WeightProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
-  readonly instance: FleetInstance;
+  readonly instance: InstanceStatus;
   readonly label: string;
   readonly weight: number;
   readonly isWeightOutlier: boolean;

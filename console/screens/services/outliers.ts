@@ -3,19 +3,14 @@
  * trait that most services share is not reported: on a single host, for example, every service has one instance.
  */
 
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import { computed } from '@preact/signals';
-import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
+import { type ServiceStatus, hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Finding } from '../../../model/traffic/records.ts';
 import { buildPhrase, formatPastTime, type Phrase } from '../../fleet/phrase.ts';
 import type { FleetProblem } from '../../fleet/problem-text.ts';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
-import {
-  countByState,
-  countUnreachable,
-  type FleetInstance,
-  type FleetService,
-  services,
-} from '../../fleet/services.ts';
+import { countByState, countUnreachable, services } from '../../fleet/services.ts';
 import { findingsByService } from '../../fleet/traffic.ts';
 import { summarizeFindings } from '../../fleet/traffic-problems.ts';
 import type { ChangeAuthor } from '../../store/author.ts';
@@ -49,10 +44,10 @@ const BENIGN_KINDS: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
 export const isHealthy = ({ kind }: Outlier): boolean => BENIGN_KINDS.includes(kind);
 
 /** Returns the `release` attribute, falling back to `version`. */
-export const getInstanceVersion = ({ attrs }: FleetInstance): string | undefined => attrs.release ?? attrs.version;
+export const getInstanceVersion = ({ attrs }: InstanceStatus): string | undefined => attrs.release ?? attrs.version;
 
 export interface Outlier {
-  readonly service: FleetService;
+  readonly service: ServiceStatus;
   readonly kind: Kind;
   /** Set for the kind `requests`. */
   readonly findings?: readonly Finding[];
@@ -62,7 +57,7 @@ export interface Outlier {
 
 export interface ClassifiedServices {
   readonly unlike: readonly Outlier[];
-  readonly alike: readonly FleetService[];
+  readonly alike: readonly ServiceStatus[];
 }
 
 interface Traits {
@@ -79,10 +74,10 @@ export const classifiedServices = computed(() =>
 );
 
 /** Keyed by identity: any change to a service produces a new object. */
-const traitsCache = new WeakMap<FleetService, Traits>();
+const traitsCache = new WeakMap<ServiceStatus, Traits>();
 
 export function classifyServices(
-  found: readonly FleetService[],
+  found: readonly ServiceStatus[],
   failing: ReadonlyMap<string, readonly Finding[]> = new Map(),
   listed: readonly FleetProblem[] = [],
 ): ClassifiedServices {
@@ -98,7 +93,7 @@ export function classifyServices(
   const isSingleRare = isRare(({ hasSingleInstance }) => hasSingleInstance);
   const isOneZoneRare = isRare(({ zoneCount }) => zoneCount === 1, isSpread);
   const unlike: Outlier[] = [];
-  const alike: FleetService[] = [];
+  const alike: ServiceStatus[] = [];
   for (const { service, traits } of all) {
     const { kind, hasSingleInstance: isSingle, zoneCount: zones } = traits;
     const other =
@@ -116,7 +111,7 @@ export function classifyServices(
   return { unlike: unlike.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind)), alike };
 }
 
-function getTraits(service: FleetService): Traits {
+function getTraits(service: ServiceStatus): Traits {
   let traits = traitsCache.get(service);
   if (traits === undefined) {
     const { instances } = service;
@@ -131,7 +126,7 @@ function getTraits(service: FleetService): Traits {
   return traits;
 }
 
-function findOutlierKind(service: FleetService): Kind | undefined {
+function findOutlierKind(service: ServiceStatus): Kind | undefined {
   const { instances, total } = service;
   if (total === 0) return 'gone';
   const has = (...states: readonly string[]) => instances.some(({ state }) => states.includes(state));
@@ -149,15 +144,15 @@ function findOutlierKind(service: FleetService): Kind | undefined {
 
 interface Group<T> {
   readonly value: T;
-  readonly instances: readonly FleetInstance[];
+  readonly instances: readonly InstanceStatus[];
 }
 
 /** Groups instances by the value that `pick` returns. Groups are sorted by size, smallest first, and then by value. */
 function groupInstances<T extends string | number>(
-  instances: readonly FleetInstance[],
-  pick: (instance: FleetInstance) => T | undefined,
+  instances: readonly InstanceStatus[],
+  pick: (instance: InstanceStatus) => T | undefined,
 ): Group<T>[] {
-  const groups = new Map<T, FleetInstance[]>();
+  const groups = new Map<T, InstanceStatus[]>();
   for (const instance of instances) {
     const value = pick(instance);
     if (value === undefined) continue;
@@ -220,7 +215,7 @@ export function describeOutlier(
   }
 }
 
-function describeFailingInstances({ instances, total }: FleetService, isDown: boolean): Phrase {
+function describeFailingInstances({ instances, total }: ServiceStatus, isDown: boolean): Phrase {
   const failed = instances.filter(({ state }) => state === 'failing');
   const times = failed.flatMap(({ since }) => since ?? []);
   const values = {
@@ -236,7 +231,7 @@ function describeFailingInstances({ instances, total }: FleetService, isDown: bo
   return summary === '' ? sentence : [...sentence, { text: `${t(', ')}${summary}`, marked: false }];
 }
 
-function describeOutOfService({ name, instances }: FleetService, authors: ReadonlyMap<string, ChangeAuthor>): Phrase {
+function describeOutOfService({ name, instances }: ServiceStatus, authors: ReadonlyMap<string, ChangeAuthor>): Phrase {
   const out = instances.filter(({ state }) => state === 'draining' || state === 'maintenance');
   const values = { n: out.length, all: instances.length };
   const paused = out.filter(({ state }) => state === 'maintenance').length;
@@ -254,7 +249,7 @@ function describeOutOfService({ name, instances }: FleetService, authors: Readon
   return [...start, ...when, ...(by.reason === '' ? [] : buildPhrase(t(': “{reason}”'), { reason: by.reason }))];
 }
 
-function describeWeights({ instances }: FleetService): Phrase {
+function describeWeights({ instances }: ServiceStatus): Phrase {
   const groups = groupInstances(instances, ({ weight }) => weight);
   const [small, large] = groups;
   const [only] = small!.instances;
@@ -280,7 +275,7 @@ function describeGroups(
 }
 
 /** Lists the traits shared by all non-outlier services, such as `each in at least 2 zones` and `weight 10`. */
-export function listCommonTraits(alike: readonly FleetService[]): string[] {
+export function listCommonTraits(alike: readonly ServiceStatus[]): string[] {
   const found: string[] = [];
   const zones = Math.min(...alike.map((service) => getTraits(service).zoneCount ?? 0));
   if (zones > 1) found.push(t('each in at least {n} zones', { n: zones }));

@@ -1,4 +1,5 @@
 /** Dialog for draining, resuming, or reweighting instances. Prompts for a reason, which is recorded in the history. */
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
@@ -12,7 +13,6 @@ import {
 import { OVERRIDE_WEIGHT_MAX, type OverrideState } from '../../../model/services/override.ts';
 import { DrainDialog, type DrainReview } from '../../fleet/drain-dialog.tsx';
 import { type DrainSnapshot, planDrain } from '../../fleet/drain-review.ts';
-import type { FleetInstance } from '../../fleet/services.ts';
 import { type Commands, formatDeleteCommands, formatSaveCommands } from '../../store/commands.ts';
 import { t } from '../../text/text.ts';
 import { getInstanceLabel } from './instance-label.ts';
@@ -22,7 +22,7 @@ export interface OverrideRequest {
   /** For `stop`, the option that is initially selected. */
   readonly state?: OverrideState;
   /** The affected instances, all from the same service. */
-  readonly instances: readonly FleetInstance[];
+  readonly instances: readonly InstanceStatus[];
 }
 
 export interface OverrideDialogProps {
@@ -30,7 +30,7 @@ export interface OverrideDialogProps {
   readonly name: string;
   readonly request: OverrideRequest;
   /** All instances of the service. */
-  readonly instances: readonly FleetInstance[];
+  readonly instances: readonly InstanceStatus[];
   readonly onClose: () => void;
 }
 
@@ -74,7 +74,7 @@ export function OverrideDialog({ name, request, instances: all, onClose }: Overr
   );
 }
 
-function reviewEdit(snapshot: DrainSnapshot, name: string, chosen: readonly FleetInstance[], edit: Edit): DrainReview {
+function reviewEdit(snapshot: DrainSnapshot, name: string, chosen: readonly InstanceStatus[], edit: Edit): DrainReview {
   const ids = new Set(chosen.map(({ id }) => id));
   const targets = (snapshot.services.find((each) => each.name === name)?.instances ?? []).filter(({ id }) =>
     ids.has(id),

@@ -1,5 +1,6 @@
 /** The status of every route, computed from the console's mirrors as `rosterctl route list` computes it. */
 
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { computed } from '@preact/signals';
 import { createCertificateFinder } from '../../../model/fleet/certificate-status.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
@@ -7,15 +8,7 @@ import { addFindings, type JudgedRoute } from '../../../model/fleet/route-findin
 import { buildRouteStatuses, mayHaveRoutes, type RouteSources } from '../../../model/fleet/route-status.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
 import { certificates } from '../../fleet/certificates.ts';
-import {
-  type FleetService,
-  isFleetLoading,
-  mirror,
-  nodes,
-  parseRecord,
-  roots,
-  services,
-} from '../../fleet/services.ts';
+import { isFleetLoading, mirror, nodes, parseRecord, roots, services } from '../../fleet/services.ts';
 import { isTrafficLoading, traffic } from '../../fleet/traffic.ts';
 import type { PairMirror } from '../../store/mirror.ts';
 import { mirror as reports, templates } from '../../store/templates.ts';
@@ -58,7 +51,7 @@ export const allRoutes = computed((): JudgedRoute[] | undefined =>
   isFleetLoading.value || areReportsLoading.value ? undefined : listRoutes(),
 );
 
-export function listServiceRoutes(name: string, service: FleetService | undefined): JudgedRoute[] {
+export function listServiceRoutes(name: string, service: ServiceStatus | undefined): JudgedRoute[] {
   if (areReportsLoading.value || !mayHaveRoutes(service ?? { name, instances: [] }, files.value)) return [];
   return listRoutes(name);
 }

@@ -1,12 +1,12 @@
 /** Lists the routes that a service declares, with what the renderers make of them. */
 
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import type { JSX } from 'preact';
 import { type JudgedRoute, listShownOutcomes } from '../../../model/fleet/route-findings.ts';
 import { listDeclarers } from '../../../model/fleet/route-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import type { Finding } from '../../../model/traffic/records.ts';
 import { CertificateBadge, CertificateReasons } from '../../fleet/certificate-state.tsx';
-import type { FleetService } from '../../fleet/services.ts';
 import { explainUnknownFindings, findingsByService } from '../../fleet/traffic.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
 import { formatList, t } from '../../text/text.ts';
@@ -18,7 +18,7 @@ import { findCertificate, listServiceRoutes } from './route-statuses.ts';
 const SHOWN_ROUTES_MAX = 64;
 const SHOWN_DECLARERS_MAX = 5;
 
-export function Routes({ name, service }: { name: string; service: FleetService | undefined }): JSX.Element | null {
+export function Routes({ name, service }: { name: string; service: ServiceStatus | undefined }): JSX.Element | null {
   const routes = listServiceRoutes(name, service);
   const matched = new Set(routes.flatMap(({ findings }) => findings));
   const unmatched = (findingsByService.value.get(name) ?? []).filter((finding) => !matched.has(finding));
@@ -66,7 +66,7 @@ function BackendRow({ name, findings }: { name: string; findings: readonly Findi
   );
 }
 
-function Row({ status, service }: { status: JudgedRoute; service: FleetService | undefined }): JSX.Element {
+function Row({ status, service }: { status: JudgedRoute; service: ServiceStatus | undefined }): JSX.Element {
   const { route, healthy, total, findings } = status;
   const outcomes = listShownOutcomes(status);
   const certificate = findCertificate.value(route);

@@ -1,12 +1,13 @@
 /** Searches services by name, tag, node, zone, address, ID or route. Every word must match, in any order. */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import { parseRouteOrPlaceholder, type Route } from '../../../model/routes/route.ts';
-import type { FleetInstance, FleetService } from '../../fleet/services.ts';
 import { matchesRoute, parseSearchTerms, type SearchTerm } from './search-terms.ts';
 
 export interface ServiceMatch {
-  readonly service: FleetService;
+  readonly service: ServiceStatus;
   /** The matching instances. Empty if the service itself matched. */
-  readonly instances: readonly FleetInstance[];
+  readonly instances: readonly InstanceStatus[];
   /** The routes, as declared, without which those instances would not match. */
   readonly routes: readonly string[];
 }
@@ -19,16 +20,16 @@ interface SearchText {
 }
 
 /** Keyed by identity: any change to a service produces a new object. */
-const searchTextCache = new WeakMap<FleetService, SearchText>();
+const searchTextCache = new WeakMap<ServiceStatus, SearchText>();
 
-const listDeclaredRoutes = ({ instance }: FleetInstance): readonly string[] => instance?.routes ?? [];
+const listDeclaredRoutes = ({ instance }: InstanceStatus): readonly string[] => instance?.routes ?? [];
 
-export function searchServices(services: readonly FleetService[], query: string): ServiceMatch[] {
+export function searchServices(services: readonly ServiceStatus[], query: string): ServiceMatch[] {
   const terms = parseSearchTerms(query);
   return services.flatMap((service): ServiceMatch[] => {
     const texts = getSearchText(service);
     if (terms.every(({ word }) => texts.service.includes(word))) return [{ service, instances: [], routes: [] }];
-    const findRoutes = (instance: FleetInstance, term: SearchTerm): string[] =>
+    const findRoutes = (instance: InstanceStatus, term: SearchTerm): string[] =>
       listDeclaredRoutes(instance).filter((text) => matchesRoute(term, text.toLowerCase(), texts.routes.get(text)));
     const matches = service.instances.flatMap((instance, i) => {
       const remaining = terms.filter(({ word }) => !texts.instances[i]!.includes(word));
@@ -41,7 +42,7 @@ export function searchServices(services: readonly FleetService[], query: string)
   });
 }
 
-function getSearchText(service: FleetService): SearchText {
+function getSearchText(service: ServiceStatus): SearchText {
   let texts = searchTextCache.get(service);
   if (texts === undefined) {
     const { name, instances } = service;
@@ -57,7 +58,7 @@ function getSearchText(service: FleetService): SearchText {
   return texts;
 }
 
-function buildInstanceSearchText({ id, node, zone, address, addresses, tags, attrs }: FleetInstance): string {
+function buildInstanceSearchText({ id, node, zone, address, addresses, tags, attrs }: InstanceStatus): string {
   return [id, node, zone, address, ...tags, ...Object.values(addresses), ...Object.values(attrs)]
     .join('\n')
     .toLowerCase();

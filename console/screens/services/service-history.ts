@@ -2,12 +2,13 @@
  * A service's history, read from the store: instance failures and recoveries, operator overrides, and changes to the
  * keys that the service reads.
  */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { useEffect, useState } from 'preact/hooks';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
 import { OVERRIDES_PREFIX, type Override } from '../../../model/services/override.ts';
 import { readChangeValues } from '../../fleet/change-details.ts';
 import { type RecordedChange, readChanges, userChanges } from '../../fleet/changes.ts';
-import { type FleetService, prefixes } from '../../fleet/services.ts';
+import { prefixes } from '../../fleet/services.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { parseEffectiveOverride } from '../../store/overrides.ts';
 import { type FailureChange, markRecoveries } from './recoveries.ts';
@@ -56,7 +57,7 @@ const SETTLE_MS = 300;
 /** `keys` lists the keys that the service reads. An entry with a trailing slash is a prefix. */
 export function useServiceHistory(
   name: string,
-  service: FleetService | undefined,
+  service: ServiceStatus | undefined,
   keys: readonly string[],
 ): ServiceHistory {
   const [history, setHistory] = useState(EMPTY_HISTORY);

@@ -1,4 +1,5 @@
 /** The service list: outliers first, each with an explanation, followed by the remaining services in compact form. */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
@@ -7,7 +8,7 @@ import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { Ticks } from '../../components/ticks.tsx';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
-import { countTicks, type FleetService, services } from '../../fleet/services.ts';
+import { countTicks, services } from '../../fleet/services.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
@@ -49,7 +50,7 @@ export function ServiceList({ chosen: selected }: { chosen: string | undefined }
 }
 
 interface ListProps {
-  readonly all: readonly FleetService[];
+  readonly all: readonly ServiceStatus[];
   readonly selected: string | undefined;
 }
 
@@ -73,7 +74,7 @@ function GroupedServices({ all, selected }: ListProps): JSX.Element {
   );
 }
 
-const hasUnchecked = ({ instances }: FleetService): boolean => instances.some(isUnchecked);
+const hasUnchecked = ({ instances }: ServiceStatus): boolean => instances.some(isUnchecked);
 
 function CompactGroup({
   title,
@@ -81,7 +82,7 @@ function CompactGroup({
   selected,
 }: {
   title: string;
-  alike: readonly FleetService[];
+  alike: readonly ServiceStatus[];
   selected: string | undefined;
 }): JSX.Element | null {
   if (alike.length === 0) return null;
@@ -158,7 +159,7 @@ function OutlierRow({ entry, isOpen }: { entry: Outlier; isOpen: boolean }): JSX
 }
 
 interface RowProps {
-  readonly service: FleetService;
+  readonly service: ServiceStatus;
   readonly isOpen: boolean;
   readonly isFailing?: boolean;
   readonly children: ComponentChildren;

@@ -1,4 +1,5 @@
 /** Service detail pane: problems and suggested fixes, instances, and dependencies. */
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { isUnchecked } from '../../../model/fleet/instance-status.ts';
@@ -11,7 +12,6 @@ import { quorum } from '../../fleet/members.ts';
 import { toPlainText } from '../../fleet/phrase.ts';
 import { ProblemBanner } from '../../fleet/problem-banner.tsx';
 import { problems } from '../../fleet/problems.ts';
-import type { FleetService } from '../../fleet/services.ts';
 import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
 import { fromText, toDisplayText } from '../../store/bytes.ts';
@@ -30,7 +30,7 @@ import { UsedBy } from './used-by.tsx';
 
 const NO_KEYS: readonly string[] = [];
 
-export function ServicePane({ name, service }: { name: string; service: FleetService | undefined }): JSX.Element {
+export function ServicePane({ name, service }: { name: string; service: ServiceStatus | undefined }): JSX.Element {
   const [request, setRequest] = useState<OverrideRequest>();
   const keys = keysRead.value.get(name) ?? NO_KEYS;
   const past = useServiceHistory(name, service, keys);
@@ -43,7 +43,7 @@ export function ServicePane({ name, service }: { name: string; service: FleetSer
         <Icon shape="back" />
         {t('Services')}
       </a>
-      <ServiceStatus name={name} service={service} onAsk={isOff ? undefined : onAsk} />
+      <ServiceHealth name={name} service={service} onAsk={isOff ? undefined : onAsk} />
       {instances.length === 0 ? null : (
         <section class="part">
           {isOff && onAsk !== undefined ? (
@@ -66,14 +66,14 @@ export function ServicePane({ name, service }: { name: string; service: FleetSer
   );
 }
 
-interface ServiceStatusProps {
+interface ServiceHealthProps {
   readonly name: string;
-  readonly service: FleetService | undefined;
+  readonly service: ServiceStatus | undefined;
   readonly onAsk: ((question: OverrideRequest) => void) | undefined;
 }
 
 /** Shows the service's problem, worded as on the overview, or a health summary if there is none. */
-function ServiceStatus({ name, service, onAsk }: ServiceStatusProps): JSX.Element {
+function ServiceHealth({ name, service, onAsk }: ServiceHealthProps): JSX.Element {
   const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);
   const instances = service?.instances ?? [];
   const isOut = instances.some(({ state }) => state === 'draining' || state === 'maintenance');
@@ -120,7 +120,7 @@ const COLUMNS = ['zone', 'weight'];
 /** Maximum number of distinct values listed per attribute. */
 const VALUES_MAX = 8;
 
-function ServiceAttributes({ service: { instances } }: { service: FleetService }): JSX.Element | null {
+function ServiceAttributes({ service: { instances } }: { service: ServiceStatus }): JSX.Element | null {
   const key = instances.find(({ keys }) => keys.length > 0)?.keys[0];
   if (key === undefined) return null;
   const first = fromText(key);

@@ -1,7 +1,6 @@
 import type { JSX } from 'preact';
-import { type InstanceState, isUnchecked } from '../../../model/fleet/instance-status.ts';
+import { type InstanceStatus, type InstanceState, isUnchecked } from '../../../model/fleet/instance-status.ts';
 import { Icon, type Shape } from '../../components/icon.tsx';
-import type { FleetInstance } from '../../fleet/services.ts';
 import { t } from '../../text/text.ts';
 
 /** These labels are passed to `t`, which looks up translations by value. */
@@ -18,7 +17,7 @@ const STATE_BADGES: Readonly<Record<InstanceState | 'crashed' | 'unchecked', rea
   starting: ['wait', 'Starting', ''],
 };
 
-export function StateBadge({ instance }: { instance: FleetInstance }): JSX.Element {
+export function StateBadge({ instance }: { instance: InstanceStatus }): JSX.Element {
   const steadyState = isUnchecked(instance) ? 'unchecked' : instance.state;
   const state = instance.state === 'failing' && instance.hasCrashed ? 'crashed' : steadyState;
   const [shape, label, color] = STATE_BADGES[state];

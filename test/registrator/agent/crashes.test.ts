@@ -44,7 +44,10 @@ describe('under exec', () => {
     const options = { command: [process.execPath, '-e', script] as const, port, hostname, name: 'app', id, address };
     const deps = { client, crashes: client, log: silentLogger, signals, stdio: 'ignore' as const };
     const ended = runExec(options, { ...deps, onReady: ready.resolve });
-    const stop = () => (signals.emit('SIGTERM'), ended);
+    const stop = () => {
+      signals.emit('SIGTERM');
+      return ended;
+    };
     stops.push(stop);
     await Promise.race([ready.promise, ended]);
     const exit = (status: number) => {
