@@ -64,6 +64,7 @@ const IS_PROBLEM = {
   'finding-ended': false,
   'route-problem': true,
   'route-recovered': false,
+  'route-emptied': false,
   'route-removed': false,
   'renderer-started': false,
   'renderer-stopped': false,

@@ -81,12 +81,13 @@ function listConditions(key: string, value: string): Condition[] {
 
 function toRouteCondition(service: string, node: string, { route, state, reason }: RouteVerdict): Condition {
   const known = state as RouteState;
-  const isProblem = ['unavailable', 'retained', 'unserved'].includes(state) || isRouteProblem(known);
+  const isProblem = ['unavailable', 'unserved'].includes(state) || isRouteProblem(known);
   return {
     // `partial` accompanies another state. A route with other options is the same route.
     id: `${state === 'partial' ? state : 'route'} ${route.replace(/:.*/s, '')}`,
-    state: isProblem ? state : known === 'active' ? '' : undefined,
-    problem: 'route-problem',
+    state: isProblem || known === 'retained' ? state : known === 'active' ? '' : undefined,
+    // If the last instance has crashed or expired, that is an event of its own.
+    problem: known === 'retained' ? 'route-emptied' : 'route-problem',
     recovery: 'route-recovered',
     ...(state !== 'partial' && { removal: 'route-removed' }),
     service,

@@ -270,6 +270,12 @@ describe('reports', () => {
     ]);
   });
 
+  it('does not call the route of a stopped service a problem', () => {
+    const history = new MemoryHistory();
+    for (const state of ['active', 'retained']) history.write(routes('lb-1', state));
+    expect(buildTimeline(history.changes, DEFAULT_ROOTS)).toMatchObject([{ kind: 'route-emptied' }]);
+  });
+
   it("limits a service's timeline to its own configuration, files, certificates and nodes", async () => {
     const history = new MemoryHistory();
     const certificates = (state: string) => ({

@@ -20,7 +20,7 @@ const VALUES: readonly unknown[] = [
   [true, false, 0, 1, 100, 204, 420, 1_000, 65_535, 1.5, -1],
   ['', 'true', 'false', 'null', '0', '1', '080', '1.10', '1000', 'web', ' web ', 'a,b', 'none', 'UDP', 'HUP'],
   ['10 s', '1m30s', '50%', '0644', '0o600', '200-299', '10.0.0.1', '::1', 'db:80', '[::1]:80', '/up'],
-  ['http://a/', ' http://a/b c', 'up', 'warning', 'go', 'join', 'group', 'nginx', 'status'],
+  ['http://a/', ' http://a/b c', 'up', 'warning', 'go', 'join', 'group', 'nginx', 'status', 'json'],
   [[], ['a'], ['/a', '1.10', 'true'], [1], {}, { a: 'b' }, { a: 1, b: true }, { a: ['b', '1'] }],
   [{ lan: { Address: 'a', PORT: '81' } }, { tcp: true }, [{ TCP: 'true' }, { args: ['a'] }]],
 ].flat();
