@@ -11,6 +11,7 @@ export interface StoredCrash {
   readonly id: string;
   readonly node: string;
   readonly sinceMs: number;
+  readonly siblings: readonly string[];
   readonly pair: KeyValue;
 }
 
@@ -24,7 +25,7 @@ export async function listCrashes(
     const record = parseFailureRecord(decodeText(pair.value));
     if (!record?.exited) return [];
     const id = byteStringToUtf8(pair.key).slice(prefix.length);
-    return { id, node: record.agent, sinceMs: Date.parse(record.since), pair };
+    return { id, node: record.agent, sinceMs: Date.parse(record.since), siblings: record.siblings ?? [], pair };
   });
 }
 

@@ -3,7 +3,7 @@
  * failing and deletes it when they pass, so these keys list every failing instance. The record of a crash outlives the
  * instance. The console imports this file, so it must not depend on Node.js.
  */
-import { isObject, parseObjectOrEmpty, stringifyScalar } from '../json.ts';
+import { isObject, isStringList, parseObjectOrEmpty, stringifyScalar } from '../json.ts';
 
 /** Keys under this prefix end in the instance's `<name>/<id>` and hold a {@link FailureRecord} as JSON. */
 export const FAILURES_PREFIX = '/_roster/failures/';
@@ -42,6 +42,8 @@ export interface FailureRecord {
   readonly held?: true | undefined;
   /** Set if the instance has crashed. Its only check then says how it exited. */
   readonly exited?: true | undefined;
+  /** For a crash: the IDs of the service's other instances at the time. Omitted if there were too many. */
+  readonly siblings?: readonly string[] | undefined;
   readonly checks: readonly FailedCheck[];
 }
 
@@ -50,7 +52,7 @@ export interface FailureRecord {
  * shown.
  */
 export function parseFailureRecord(text: string): FailureRecord | undefined {
-  const { since, address, agent, host, zone, held, exited, checks } = parseObjectOrEmpty(text);
+  const { since, address, agent, host, zone, held, exited, siblings, checks } = parseObjectOrEmpty(text);
   if (!Array.isArray(checks)) return undefined;
   return {
     since: stringifyScalar(since),
@@ -60,6 +62,7 @@ export function parseFailureRecord(text: string): FailureRecord | undefined {
     zone: stringifyScalar(zone) || undefined,
     held: held === true || undefined,
     exited: exited === true || undefined,
+    siblings: isStringList(siblings) ? (siblings as string[]) : undefined,
     checks: checks.filter(isObject).map((check) => ({
       check: stringifyScalar(check.check),
       since: stringifyScalar(check.since),

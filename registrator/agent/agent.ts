@@ -134,7 +134,13 @@ export async function startAgent(options: AgentOptions, deps: AgentStore & Agent
   const isRegistered = retryLookup(createRegistrationLookup(registry, layouts), ({ message: reason }) =>
     log.warn({ reason }, 'cannot read the service names of Compose projects from the store; retrying'),
   );
-  const crashes = deps.crashes && new CrashWriter(deps.crashes, options.hostname, callTimeoutMs, log);
+  const crashes =
+    deps.crashes &&
+    new CrashWriter(
+      deps.crashes,
+      { hostname: options.hostname, root: root ?? layouts.find(({ kind }) => kind)?.root, callTimeoutMs },
+      log,
+    );
   const note = crashes?.note.bind(crashes);
   const collector = gatherServices({ ...options, sources }, log, () => onChange(), findUsable, isRegistered, note);
   const { state } = collector;

@@ -21,7 +21,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 import { declareRoutes } from '../../model/routes/declaration.ts';
-import { describeCrash, isCrashStatus } from '../../model/services/exit-status.ts';
+import { describeCrash, isCrash } from '../../model/services/exit-status.ts';
 import { formatDefaultId, parseWeightAttribute } from '../../model/services/instance.ts';
 import type { SourceContext } from '../definitions/source-context.ts';
 import type { AgentService, ServiceChange } from '../service/service.ts';
@@ -127,7 +127,8 @@ export async function runExec(options: ExecOptions, deps: ExecDeps): Promise<num
     onExit(status) {
       // A mistyped command must not leave a service behind that is named after the typo.
       const isTypo = status === EXIT_NOT_FOUND && options.name === undefined;
-      if (isCrashStatus(status) && !isTypo) source.noteCrash(status);
+      const hasRoutes = service?.routes !== undefined;
+      if (isCrash({ status, wasObserved: true, hasRoutes }) && !isTypo) source.noteCrash(status);
     },
     close: () => Promise.all([agent.close(), overrides?.close()]),
   };

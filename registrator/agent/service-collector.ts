@@ -20,7 +20,7 @@ import type { Sink } from '../service/sink.ts';
 import { createApiSources } from '../sources/api/sources.ts';
 import type { RegistrationLookup } from '../sources/docker/compose.ts';
 import { ProjectNames } from '../sources/docker/project-names.ts';
-import { DockerSource, type ProjectOptions } from '../sources/docker/source.ts';
+import { DockerSource, type DockerSourceOptions, type ProjectOptions } from '../sources/docker/source.ts';
 import { SwarmSource } from '../sources/docker/swarm-source.ts';
 import { FileSource } from '../sources/files/source.ts';
 import type { Source } from '../sources/source.ts';
@@ -36,6 +36,7 @@ import { NameWarnings } from './name-warnings.ts';
 import { AgentStatePersister } from './state/agent-memory.ts';
 import { persistAddress } from './state/saved-address.ts';
 import { loadNames, saveNames } from './state/saved-names.ts';
+import { SavedRuns } from './state/saved-runs.ts';
 import { StateFile } from './state/state-file.ts';
 
 /** The running sources and the health checks of their services. */
@@ -91,7 +92,8 @@ export function gatherServices(
   state.onResume = (isResumed) => monitor.recheck(isResumed);
   const heartbeats = new Heartbeats();
   const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? resolveAnyAddress : createGuardedResolver() };
-  const sources = createSources(options, checks, projects, log);
+  const runs = stateDir === undefined || note === undefined ? undefined : new SavedRuns(stateDir, log);
+  const sources = createSources(options, checks, { projects, runs }, log);
   const names = new NameWarnings(log);
   const invalidRoutes = new InvalidRouteLogger(log);
   // Later stages detect unchanged services by object identity.
@@ -171,6 +173,7 @@ export function gatherServices(
       damper?.close();
       monitor.close();
       await Promise.all(sources.map((source) => source.close()));
+      runs?.flush();
     },
   };
 }
@@ -202,7 +205,7 @@ function openProjects(stateDir: string | undefined, isRegistered: RegistrationLo
 function createSources(
   options: AgentOptions,
   checks: CheckContext,
-  projects: ProjectOptions | undefined,
+  memory: Pick<DockerSourceOptions, 'projects' | 'runs'>,
   log: Logger,
 ): Source[] {
   const { hostname, files, docker, tags = [], ttlSeconds = AGENT_DEFAULTS.ttlSeconds } = options;
@@ -222,7 +225,7 @@ function createSources(
     const engine = parseEngineAddress(docker, options.dockerTls);
     sources.push(
       new DockerSource(
-        { ...resolveContainerOptions(options), engine, checks, projects, resyncMs, crashGraceMs: crashHoldsMs },
+        { ...resolveContainerOptions(options), ...memory, engine, checks, resyncMs, crashGraceMs: crashHoldsMs },
         log,
       ),
     );

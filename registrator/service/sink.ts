@@ -1,6 +1,8 @@
 import type { HostCheck } from '../../model/services/instance.ts';
 import type { AgentService } from './service.ts';
 
+export type LifeSubject = Pick<AgentService, 'name' | 'id' | 'ip' | 'port'>;
+
 /** What a source that runs or watches processes knows about their starts and ends. Times are Unix milliseconds. */
 export type LifeEvent =
   | { readonly kind: 'started'; readonly atMs: number }
@@ -19,7 +21,7 @@ export interface Sink {
   /** Replaces the host-level checks, which apply to services from all sources. */
   setHostChecks(checks: readonly HostCheck[]): void;
   /** Undefined if crashes are not recorded. */
-  readonly note?: ((service: AgentService, event: LifeEvent) => void) | undefined;
+  readonly note?: ((service: LifeSubject, event: LifeEvent) => void) | undefined;
   /** Called once, after the source has reported everything that existed at startup. */
   ready(): void;
 }

@@ -8,9 +8,8 @@ import { type ContainerInspect, EngineError } from '../../../lib/docker/engine.t
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import type { AgentService } from '../../service/service.ts';
-import type { LifeEvent } from '../../service/sink.ts';
 import { findNetworkPeer, isSwarmTask } from './ports.ts';
-import { RunHistory } from './run-history.ts';
+import type { RunHistory } from './run-history.ts';
 import { deriveContainerState, getContainerName } from './services.ts';
 
 /** How long a container that ignores its stop signal is considered draining. */
@@ -56,7 +55,9 @@ export interface ContainerDeps {
   /** Returns the services of a running container. */
   services: (container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined) => AgentService[];
   publish: (services: readonly AgentService[]) => void;
-  note: (service: AgentService, event: LifeEvent) => void;
+  history: RunHistory;
+  /** Podman does not say when it sends a stop signal. */
+  reportsSignals: () => boolean;
   log: Logger;
   signal: AbortSignal;
   /** How long a crashed container's services stay registered. 0 removes them immediately. */
@@ -99,7 +100,6 @@ function hasCrashed(container: ContainerInspect): boolean {
 export class TrackedContainer {
   readonly id: string;
   readonly #deps: ContainerDeps;
-  readonly #history: RunHistory;
   /** From the last `die` event, because a container that is removed on exit can no longer be inspected. */
   #exitCode: number | undefined;
   #pendingRefresh: Promise<void> | undefined;
@@ -109,6 +109,8 @@ export class TrackedContainer {
   #heldUntilMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #state: ServiceState | 'gone' = 'gone';
+  /** Whether no event can have been missed since the container was seen running. */
+  isObserved = false;
   /** Whether the container has a HEALTHCHECK. */
   hasHealthCheck = false;
   /** True once the engine has removed the container, so it no longer needs tracking. */
@@ -119,7 +121,6 @@ export class TrackedContainer {
   constructor(id: string, deps: ContainerDeps) {
     this.id = id;
     this.#deps = deps;
-    this.#history = new RunHistory(deps.note);
   }
 
   /** Cancels the next scheduled inspection. */
@@ -152,8 +153,7 @@ export class TrackedContainer {
 
   /** The event follows the exit. Podman sends no other sign that a quick exit was requested. */
   recordStop(): void {
-    this.#history.onExit(undefined, Date.now());
-    this.#history.onDismissed('stop');
+    this.#deps.history.onDismissed(this.id, 'stop');
   }
 
   /**
@@ -208,8 +208,8 @@ export class TrackedContainer {
       return;
     }
     const status = this.#stop === undefined ? (container?.State.ExitCode ?? this.#exitCode) : undefined;
-    this.#history.onExit(status, toUnixMs(container?.State.FinishedAt) || Date.now());
-    if (container === undefined) this.#history.onDismissed('remove');
+    this.#deps.history.onExit(this.id, status, this.isObserved, toUnixMs(container?.State.FinishedAt) || Date.now());
+    if (container === undefined) this.#deps.history.onDismissed(this.id, 'remove');
     if (container !== undefined && this.#holdCrashed(container)) {
       this.#scheduleRefresh(this.#heldUntilMs - Date.now());
     } else {
@@ -221,11 +221,14 @@ export class TrackedContainer {
 
   /** Swarm replaces a task by itself, and usually on another node. */
   #noteRun(container: ContainerInspect): void {
-    this.#history.onRunning({
+    const services = isSwarmTask(container) ? [] : this.#publishedServices;
+    this.isObserved = this.#deps.reportsSignals();
+    this.#deps.history.onRunning(this.id, {
       name: getContainerName(container),
       startedMs: toUnixMs(container.State.StartedAt),
       isAutoRemoved: container.HostConfig?.AutoRemove === true,
-      services: isSwarmTask(container) ? [] : this.#publishedServices,
+      hasRoutes: services.some(({ routes }) => routes !== undefined),
+      services: services.map(({ name, id, ip, port }) => ({ name, id, ip, port })),
     });
   }
 

@@ -1,47 +1,69 @@
-/** Reports the starts and crashes of one container. */
-import { describeCrash, isCrashStatus } from '../../../model/services/exit-status.ts';
-import type { AgentService } from '../../service/service.ts';
-import type { LifeEvent } from '../../service/sink.ts';
+/** Reports the starts and crashes of containers. */
+import { describeCrash, isCrash } from '../../../model/services/exit-status.ts';
+import type { LifeEvent, LifeSubject } from '../../service/sink.ts';
 
 export interface ContainerRun {
   readonly name: string;
   readonly startedMs: number;
   /** Whether the engine removes the container when it exits, so that its removal is nobody's decision. */
   readonly isAutoRemoved: boolean;
-  readonly services: readonly AgentService[];
+  readonly hasRoutes: boolean;
+  readonly services: readonly LifeSubject[];
+  readonly hasCrashed?: boolean | undefined;
+}
+
+/** Keeps the runs across restarts of the agent, so that it notices a crash that happened in between. */
+export interface RunStorage {
+  /** Keyed by container ID. */
+  readonly saved: Readonly<Record<string, ContainerRun>>;
+  save(runs: ReadonlyMap<string, ContainerRun>): void;
 }
 
 export class RunHistory {
-  readonly #note: (service: AgentService, event: LifeEvent) => void;
-  #running: ContainerRun | undefined;
-  #crashed: ContainerRun | undefined;
+  readonly #note: (service: LifeSubject, event: LifeEvent) => void;
+  readonly #storage: RunStorage | undefined;
+  /** The containers that are running or have crashed. */
+  readonly #runs: Map<string, ContainerRun>;
 
-  constructor(note: (service: AgentService, event: LifeEvent) => void) {
+  constructor(note: (service: LifeSubject, event: LifeEvent) => void, storage: RunStorage | undefined) {
     this.#note = note;
+    this.#storage = storage;
+    this.#runs = new Map(Object.entries(storage?.saved ?? {}));
   }
 
-  onRunning(run: ContainerRun): void {
+  get ids(): Iterable<string> {
+    return this.#runs.keys();
+  }
+
+  onRunning(id: string, run: ContainerRun): void {
     // The engine may report a container's addresses only after its start.
-    if (run.services.length === 0) return;
-    if (run.startedMs !== this.#running?.startedMs) this.#report(run, { kind: 'started', atMs: run.startedMs });
-    [this.#running, this.#crashed] = [run, undefined];
+    if (run.services.length === 0 || run.startedMs === this.#runs.get(id)?.startedMs) return;
+    this.#update(id, run);
+    this.#report(run, { kind: 'started', atMs: run.startedMs });
   }
 
   /** `status` is undefined if the container was asked to stop, or if the status is unknown. */
-  onExit(status: number | undefined, atMs: number): void {
-    const run = this.#running;
-    this.#running = undefined;
-    if (run === undefined || status === undefined || !isCrashStatus(status)) return;
-    this.#crashed = run;
+  onExit(id: string, status: number | undefined, wasObserved: boolean, atMs: number): void {
+    const run = this.#runs.get(id);
+    if (run === undefined || run.hasCrashed) return;
+    if (status === undefined || !isCrash({ status, wasObserved, hasRoutes: run.hasRoutes }))
+      return this.#update(id, undefined);
+    this.#update(id, { ...run, hasCrashed: true });
     this.#report(run, { kind: 'crashed', atMs, subject: `container ${run.name}`, reason: describeCrash(status) });
   }
 
   /** Called after `docker stop` and `docker rm`. */
-  onDismissed(action: 'stop' | 'remove'): void {
-    const run = this.#crashed;
-    if (run === undefined || (action === 'remove' && run.isAutoRemoved)) return;
-    this.#crashed = undefined;
-    this.#report(run, { kind: 'dismissed' });
+  onDismissed(id: string, action: 'stop' | 'remove'): void {
+    const run = this.#runs.get(id);
+    if (run === undefined) return;
+    this.#update(id, undefined);
+    if (run.hasCrashed && !(action === 'remove' && run.isAutoRemoved)) this.#report(run, { kind: 'dismissed' });
+  }
+
+  #update(id: string, run: ContainerRun | undefined): void {
+    if (run === undefined) this.#runs.delete(id);
+    else this.#runs.set(id, run);
+    this.#storage?.save(this.#runs);
   }
 
   #report({ services }: ContainerRun, event: LifeEvent): void {

@@ -28,6 +28,7 @@ import { DroppedVariableLogger } from './dropped-variables.ts';
 import { IgnoredRoutes } from './ignored-routes.ts';
 import { isSwarmTask } from './ports.ts';
 import { findIdleNames, findMergedProjects, type NamedProject, ProjectNames } from './project-names.ts';
+import { RunHistory, type RunStorage } from './run-history.ts';
 import { createScriptProbe } from './script.ts';
 import { type ContainerOptions, evaluateContainer, getContainerName } from './services.ts';
 import { SkippedPortLogger } from './skipped-ports.ts';
@@ -75,6 +76,7 @@ export interface DockerSourceOptions extends ContainerOptions {
   checks: CheckContext;
   /** Default: the agent has no history. */
   projects?: ProjectOptions | undefined;
+  runs?: RunStorage | undefined;
   /** Interval between resyncs with the engine's container list, which catch changes whose events were lost. */
   resyncMs: number;
   /** How long a crashed container's services stay registered. 0 with `--deregister always`. */
@@ -119,6 +121,7 @@ export class DockerSource implements Source {
   readonly #droppedVariables: DroppedVariableLogger;
   readonly #ignoredRoutes: IgnoredRoutes;
   readonly #projects: ProjectOptions;
+  readonly #history: RunHistory;
   /** Keyed by container ID. */
   readonly #projectServices = new Map<string, NamedProject>();
   readonly #stopController = new AbortController();
@@ -139,6 +142,8 @@ export class DockerSource implements Source {
     // Every pending inspection and wait adds a listener to this signal.
     setMaxListeners(0, this.#stopController.signal);
     this.#engine = new DockerEngine(options.engine, options.callTimeoutMs);
+    this.#history = new RunHistory((service, event) => this.#sink?.note?.(service, event), options.runs);
+    for (const id of this.#history.ids) this.#track(id);
   }
 
   get problems(): ReportedProblem[] {
@@ -173,6 +178,7 @@ export class DockerSource implements Source {
     while (!signal.aborted) {
       const reason = await this.#runSession(backoff);
       if (signal.aborted) return;
+      for (const container of this.#containers.values()) container.isObserved = false;
       const waitMs = backoff.next();
       const level = reason === this.#lastError ? 'debug' : 'warn';
       this.#lastError = reason;
@@ -330,7 +336,8 @@ export class DockerSource implements Source {
         inspect: (which, signal) => this.#engine.inspect(which, signal),
         services: (found, state, peer) => this.#deriveServices(found, state, peer),
         publish: (services) => this.#sink?.set(`docker:${id}`, services),
-        note: (service, event) => this.#sink?.note?.(service, event),
+        history: this.#history,
+        reportsSignals: () => !this.#engine.isPodman,
         log: this.#log,
         signal: this.#stopController.signal,
         crashGraceMs: this.#options.crashGraceMs,
