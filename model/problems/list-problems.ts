@@ -26,7 +26,7 @@ export function listProblems(
   return [
     ...services,
     ...files.flatMap((file) => listFileProblems(file, only)),
-    ...listRoutingProblems(sources, fleet, only),
+    ...listRoutingProblems(sources, fleet, services, only),
     ...(only === undefined ? files.flatMap(listProxyProblems) : []),
     ...fleet.nodes.flatMap((node) => listNodeProblems(node, sources, only)),
     ...sources.groups.filter(({ group }) => isSelected(group)).flatMap((group) => listRolloutProblems(group, services)),

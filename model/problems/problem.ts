@@ -42,7 +42,7 @@ export type RenderProblem = { readonly severity: ProblemSeverity; readonly file:
 
 export type RoutingProblem = { readonly severity: ProblemSeverity } & (
   | { readonly kind: 'route'; readonly route: RouteStatus; readonly outcome: RouteOutcome }
-  /** The route answers 503 although it has instances. */
+  /** The route answers 503, and not because its instances were drained or stopped. */
   | { readonly kind: 'outage'; readonly route: RouteStatus; readonly cause: string }
   | { readonly kind: 'traffic'; readonly finding: ServiceFinding }
   | {

@@ -4,11 +4,17 @@ import type { Fleet } from '../fleet/fleet.ts';
 import { listRoutes } from '../fleet/listed-routes.ts';
 import { extractHost } from '../fleet/certificate-status.ts';
 import { isRouteProblem, type RouteStatus } from '../fleet/route-status.ts';
+import { type ServiceStatus, summarizeService } from '../fleet/service-status.ts';
 import { PUBLISHED_PREFIX } from '../renderer-report.ts';
-import type { FilePart, RenderProblem, RoutingProblem } from './problem.ts';
+import type { FilePart, RenderProblem, RoutingProblem, ServiceProblem } from './problem.ts';
 import type { ProblemRecords } from './sources.ts';
 
-export function listRoutingProblems(sources: ProblemRecords, fleet: Fleet, only: string | undefined): RoutingProblem[] {
+export function listRoutingProblems(
+  sources: ProblemRecords,
+  fleet: Fleet,
+  failures: readonly ServiceProblem[],
+  only: string | undefined,
+): RoutingProblem[] {
   const routes = listRoutes({ ...sources, ...fleet }, only);
   // The load balancers' own reports cover all certificates, including those that no route uses.
   const listsAllCertificates = only === undefined && sources.wasRead(PUBLISHED_PREFIX);
@@ -18,6 +24,7 @@ export function listRoutingProblems(sources: ProblemRecords, fleet: Fleet, only:
     const [host, severity] = [extractHost(route), certificate.state === 'expiring' ? 'warning' : 'critical'] as const;
     certificates.set(`${service} ${host}`, { kind: 'certificate', severity, service, host, certificate });
   }
+  const down = new Map(failures.flatMap(({ service }) => (service.healthy === 0 ? [[service.name, service]] : [])));
   // Routes come first, because draining an instance does not help one that fails as a whole.
   const findings = sources.traffic.findings
     .filter(({ service }) => service === (only ?? service))
@@ -30,12 +37,13 @@ export function listRoutingProblems(sources: ProblemRecords, fleet: Fleet, only:
         finding,
       }),
     ),
-    ...routes.flatMap(listRouteProblems),
+    ...routes.flatMap((route) => listRouteProblems(route, down.get(route.service))),
     ...certificates.values(),
   ];
 }
 
-function listRouteProblems(route: RouteStatus): RoutingProblem[] {
+/** `down` is the route's service if it has failed and has no healthy instance left. */
+function listRouteProblems(route: RouteStatus, down: ServiceStatus | undefined): RoutingProblem[] {
   const { isDrained, outage, outcomes } = route;
   // A planned move looks like a hijacked route until an operator drains the instances that lose.
   const refusals = outcomes
@@ -48,8 +56,10 @@ function listRouteProblems(route: RouteStatus): RoutingProblem[] {
         outcome,
       }),
     );
-  if (outage === undefined || isDrained) return refusals;
-  return [...refusals, { kind: 'outage', severity: 'critical', route, cause: outage }];
+  // Instances that are gone no longer declare the route, so only their service shows that it is not idle on purpose.
+  const looksDeliberate = outage === undefined ? outcomes.some(({ state }) => state === 'retained') : isDrained;
+  const cause = looksDeliberate ? down && summarizeService(down) : outage;
+  return cause === undefined ? refusals : [...refusals, { kind: 'outage', severity: 'critical', route, cause }];
 }
 
 export function listProxyProblems(file: FilePart): RenderProblem[] {

@@ -45,7 +45,7 @@ export function listServiceProblems(
 
 export interface IdleService {
   readonly name: string;
-  /** `drained` includes maintenance. `stopped` means that load balancers answer its routes with 503 for a while. */
+  /** `drained` includes maintenance. `stopped` means that it has no instances, and that its routes answer 503 for a while. */
   readonly cause: 'drained' | 'stopped';
 }
 

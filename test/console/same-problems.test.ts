@@ -175,6 +175,12 @@ it('lists the same problems everywhere, and one for every 503 that nobody has as
       if (isFaulty) expect([listed.length > 0, isNamed]).toEqual([true, true]);
       else if (route === 'own' && !('error' in fleet.file) && !('onDisk' in fleet.file))
         expect([listed, isNamed]).toEqual([[], false]);
+      const hasOutage = routes.some(
+        ({ service, status }) => service === `s${at}` && /^(retained|no healthy)/.test(status),
+      );
+      const hasFailed = fates.some((fate) => fate !== 'held' && FAULTS.some((fault) => fault === fate));
+      if (hasOutage && hasFailed && route === 'own')
+        expect(listed).toContainEqual(expect.objectContaining({ kind: 'route', name: `s${at}.test` }));
       const isRefused = routes.some(({ service, status }) => service === `s${at}` && status === 'invalid');
       if (isRefused) expect(isNamed).toBe(true);
     }

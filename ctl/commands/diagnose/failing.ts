@@ -1,6 +1,8 @@
 /** The `failing` command: lists the fleet's problems. It reads only records, so it works with any etcd cluster. */
 import type { Command } from 'commander';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
+import { mayHaveRoutes } from '../../../model/fleet/route-status.ts';
+import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
 import { listProblems } from '../../../model/problems/list-problems.ts';
 import { type IdleService, listIdleServices } from '../../../model/problems/service-problems.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -51,6 +53,8 @@ export async function listFailures(context: Context, service: string | undefined
     context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
   }
   for (const each of idle) context.warn(sanitizeForTerminal(describeIdle(each)));
+  if (sources.wasRead(PUBLISHED_PREFIX) && lacksLoadBalancer(view, service))
+    context.warn('Note: routes are declared, but no load balancer reports that it serves them');
   if (format === 'json') context.print(JSON.stringify(issues));
   else for (const issue of issues) for (const line of formatIssue(issue)) context.print(line);
   if (issues.length > 0) throw new CommandError('');
@@ -61,7 +65,11 @@ const isKnownService = ({ services, nodes }: FleetView, name: string): boolean =
   services.some((each) => each.name === name) ||
   nodes.some(({ processes }) => processes.some((each) => Object.hasOwn(each.services, name)));
 
+const lacksLoadBalancer = (view: FleetView, only: string | undefined): boolean =>
+  listFiles(view).every(({ record }) => record?.routing === undefined) &&
+  view.services.some((service) => service.name === (only ?? service.name) && mayHaveRoutes(service, []));
+
 const describeIdle = ({ name, cause }: IdleService): string =>
   cause === 'drained'
     ? `Note: all instances of ${quote(name)} are drained or in maintenance`
-    : `Note: ${quote(name)} has been stopped, so its routes answer 503`;
+    : `Note: ${quote(name)} has no instances, so its routes answer 503`;
