@@ -5,7 +5,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { focusSearch, isHelpOpen, isTyping, openHelp, TopBar } from './bar.tsx';
 import { Lazy } from './components/lazy.tsx';
 import { changeToUndo } from './fleet/lazy-undo.tsx';
-import { problemSummary } from './fleet/problem-summary.ts';
+import { isStale, problemSummary } from './fleet/problem-summary.ts';
 import { focusOn, keepFocus } from './keep-focus.ts';
 import { buildHref, navigate, route } from './routing/route.ts';
 import { findScreen, SCREENS, type ScreenEntry } from './screens.ts';
@@ -44,16 +44,15 @@ export function App(): JSX.Element {
   if (!hasAccess) return <Lazy load={async () => (await import('./login.tsx')).Login} />;
   const screen = findScreen(route.value.screen);
   const needsName = displayName.value === undefined && !value.auth && mayChange();
-  const isStale = state.value === 'reconnecting';
   return (
     <>
       <button type="button" class="btn skip" onClick={() => focusOn(document.getElementById('main'))}>
         {t('Skip to content')}
       </button>
       <TopBar screen={screen} />
-      {isStale ? <StaleNotice /> : <Notice />}
-      {needsName && !isStale ? <Lazy load={async () => (await import('./name-prompt.tsx')).NamePrompt} /> : null}
-      <div data-screen={screen.name} class={isStale ? 'stale' : undefined} key={screen.name}>
+      {isStale.value ? <StaleNotice /> : <Notice />}
+      {needsName && !isStale.value ? <Lazy load={async () => (await import('./name-prompt.tsx')).NamePrompt} /> : null}
+      <div data-screen={screen.name} class={isStale.value ? 'stale' : undefined} key={screen.name}>
         <CurrentScreen screen={screen} />
       </div>
       {changeToUndo.value === undefined ? null : <LazyUndo change={changeToUndo.value} />}
@@ -72,11 +71,16 @@ function formatTabTitle(): string {
   return [...parts, getStoreName()].filter((part) => part !== '').join(' · ');
 }
 
-const StaleNotice = (): JSX.Element => (
-  <p class="notice">
-    {t('The server is unreachable. This page shows the state as of {time}.', { time: formatTime(lastSyncedAt.value) })}
-  </p>
-);
+function StaleNotice(): JSX.Element {
+  const time = problemSummary.value.since || formatTime(lastSyncedAt.value);
+  return (
+    <p class="notice">
+      {state.value === 'reconnecting'
+        ? t('The server is unreachable. This page shows the state as of {time}.', { time })
+        : t('The cluster has no quorum. This page shows the state as of {time}.', { time })}
+    </p>
+  );
+}
 
 function Notice(): JSX.Element | null {
   const reason = session.value?.readOnly;

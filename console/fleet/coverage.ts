@@ -9,6 +9,7 @@ import { state as connection } from '../store/live.ts';
 import type { PairMirror } from '../store/mirror.ts';
 import { formatList, t } from '../text/text.ts';
 import { filesMirror } from './files.ts';
+import { quorum } from './members.ts';
 import { failures, markers, nodeRecords, subscribers } from './records.ts';
 import { isFleetLoading, mirror, roots } from './services.ts';
 
@@ -38,6 +39,7 @@ export const isLoading = computed(
 export const isHealthUnknown = computed(
   () =>
     connection.value === 'reconnecting' ||
+    quorum.value?.accepts === false ||
     sources.value.some(
       ([source]) => source !== filesMirror && source !== subscribers && source.state.value === 'failed',
     ),

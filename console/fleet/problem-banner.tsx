@@ -2,10 +2,9 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { buildHref } from '../routing/route.ts';
-import { mayWriteKey } from '../store/permissions.ts';
 import { pluralize, t } from '../text/text.ts';
 import { findCauseLazily } from './lazy-causes.ts';
-import { openUndo } from './lazy-undo.tsx';
+import { mayUndo, openUndo } from './lazy-undo.tsx';
 import type { Phrase } from './phrase.ts';
 import type { FleetProblem } from './problem-text.ts';
 import { formatAuthorName } from './problems.ts';
@@ -76,7 +75,7 @@ export function ProblemBanner({ problem, others = [], note = '', isOpen, childre
       )}
       {note === '' ? null : <p class="warn">{note}</p>}
       <div class="acts">
-        {undo === undefined || !mayWriteKey(undo.key) ? null : (
+        {undo === undefined || !mayUndo(undo.key) ? null : (
           <button type="button" class="btn main" onClick={() => openUndo(undo)}>
             {t('Undo {name}’s change…', { name: formatAuthorName(undo.author) })}
           </button>

@@ -16,13 +16,13 @@ export function syncProblemSummary(): () => void {
 
 function updateProblemSummary(): void {
   const [worst] = problems.value;
-  const accepts = quorum.value?.accepts !== false;
+  const { accepts = true, since } = quorum.value ?? {};
   problemSummary.value = {
     counts: Object.fromEntries(
       [...groupBy(problems.value, ({ kind }) => kind)].map(([kind, all]) => [kind, all.length]),
     ),
     title: worst?.title ?? '',
     accepts,
-    since: accepts || worst?.since === undefined ? '' : formatPastTime(worst.since),
+    since: accepts || typeof since !== 'number' ? '' : formatPastTime(since),
   };
 }

@@ -1,6 +1,7 @@
 /** The summary of problems that the navigation bar and the tab title show. */
 
-import { signal } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
+import { state } from '../store/live.ts';
 import type { ProblemKind } from './problem-text.ts';
 
 export interface ProblemSummary {
@@ -19,3 +20,6 @@ export const problemSummary = signal<ProblemSummary>({
   accepts: true,
   since: '',
 });
+
+/** Whether the page's data has stopped changing, so that it no longer shows what is healthy. */
+export const isStale = computed(() => state.value === 'reconnecting' || !problemSummary.value.accepts);

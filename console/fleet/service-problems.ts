@@ -3,7 +3,7 @@ import { type InstanceStatus, parseTime } from '../../model/fleet/instance-statu
 import type { ServiceStatus } from '../../model/fleet/service-status.ts';
 import { groupBy } from '../../model/grouping.ts';
 import type { AnyProblem } from '../../model/problems/problem.ts';
-import { fromText } from '../store/bytes.ts';
+import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
 import { buildPhrase } from './phrase.ts';
 import {
@@ -15,6 +15,7 @@ import {
   selectProblems,
   standFor,
   toHeadline,
+  toSentence,
 } from './problem-text.ts';
 import { services } from './services.ts';
 import { describeError, describeFailedCheck } from './summaries.ts';
@@ -33,7 +34,10 @@ export function describeServiceProblems(name: string, sources: readonly AnyProbl
     describeUnhealthy(selectProblems(sources, 'unhealthy')) ??
     describeExpiry(selectProblems(sources, 'expired', 'lost')) ??
     describeInvalid(name, selectProblems(sources, 'invalid'));
-  return { ...standFor(sources), ...summary, kind: 'service', subject: name, link: ['services', fromText(name)] };
+  const routes = selectProblems(sources, 'outage').map(({ route }) => escapeInvisible(route.route));
+  const outage = t('Requests for {routes} get 503.', { routes: formatNodeNames(routes) });
+  const why = routes.length === 0 ? summary.why : [summary.why && toSentence(summary.why), outage].join(' ').trim();
+  return { ...standFor(sources), ...summary, why, kind: 'service', subject: name, link: ['services', fromText(name)] };
 }
 
 function describeNoTraffic(name: string, sources: readonly AnyProblem[]): Summary | undefined {

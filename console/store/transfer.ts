@@ -8,13 +8,14 @@ import { ResponseError, send } from './session.ts';
 
 const READ_PAGE_SIZE = 500;
 
-/** Exports all keys under the prefix at a single revision. The file omits leases, so this counts the keys that have one. */
+/** Exports all keys under the prefix at a single revision. Skips and counts the keys with a lease, which an import would make permanent. */
 export async function exportPrefix(
   prefix: Bytes,
   onRead: (keys: number) => void,
 ): Promise<{ text: string; leased: number }> {
   const { pairs } = await readAll(prefix, READ_PAGE_SIZE, { onRead });
-  return { text: formatExportFile(prefix, pairs), leased: pairs.filter(({ lease }) => lease !== '0').length };
+  const permanent = pairs.filter(({ lease }) => lease === '0');
+  return { text: formatExportFile(prefix, permanent), leased: pairs.length - permanent.length };
 }
 
 /** The changes that an import would make. */

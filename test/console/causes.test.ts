@@ -174,5 +174,7 @@ reload_cmd = "true"\nconfirm_reload = "status"\n`,
     await activity('Drained geo/geo-1').getByText('Failed to update geo.conf on lb-1').waitFor();
     await client.delete(GEO_OVERRIDE);
     await activity('Resumed geo/geo-1').getByText('Updated geo.conf on lb-1').waitFor();
+    // Undoing the resume would drain the last serving instance without the usual check.
+    expect(await activity('Resumed geo/geo-1').getByRole('button', { name: 'Undo…' }).count()).toBe(0);
   });
 });

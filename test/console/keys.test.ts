@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { Browser, Page, Route } from 'playwright-core';
@@ -388,8 +389,9 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
     it('through an export', async () => {
       await putLeased('/leased/exported', '106');
       await open('tools');
-      await button('Export').click();
-      await page.getByText('keys that had a lease never expire').waitFor();
+      const [download] = await Promise.all([page.waitForEvent('download'), button('Export').click()]);
+      await page.getByText('Keys with a lease, such as registrations, were skipped').waitFor();
+      expect(await readFile(await download.path(), 'utf8')).not.toContain('/leased/exported');
     });
 
     it('through a draft that outlives the lease', async () => {

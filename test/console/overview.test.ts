@@ -86,5 +86,8 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
       .getByText(/^Cluster has (lost|had no) quorum$/)
       .waitFor();
     await page.getByRole('region', { name: 'Services' }).getByRole('link', { name: 'web', exact: true }).waitFor();
+    await page.getByRole('region', { name: 'Services' }).getByRole('link', { name: 'web', exact: true }).click();
+    await page.getByText(/^The cluster has no quorum\. This page shows the state as of /).waitFor();
+    await page.getByRole('region', { name: 'web', exact: true }).getByText('Health is unknown.').waitFor();
   });
 });

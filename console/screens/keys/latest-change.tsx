@@ -10,7 +10,7 @@ import { findCause } from '../../fleet/causes.ts';
 import type { RecordedChange } from '../../fleet/changes.ts';
 import { type Effect, type Effects, findEffects, isConfirmed, isReloaded } from '../../fleet/effects.ts';
 import { followFiles, getFileName } from '../../fleet/files.ts';
-import { openUndo } from '../../fleet/lazy-undo.tsx';
+import { mayUndo, openUndo } from '../../fleet/lazy-undo.tsx';
 import { toPlainText } from '../../fleet/phrase.ts';
 import { formatAuthorName, problems } from '../../fleet/problems.ts';
 import type { Stop } from '../../fleet/rollout-text.ts';
@@ -18,7 +18,6 @@ import { listRolloutsUnder } from '../../fleet/rollouts.ts';
 import { findConfiguration, listStops, watchConfigurations, watchReports } from '../../releases/configurations.ts';
 import { buildHref } from '../../routing/route.ts';
 import { escapeInvisible } from '../../store/bytes.ts';
-import { mayWriteKey } from '../../store/permissions.ts';
 import { formatDayAndTime } from '../../text/relative-time.ts';
 import { formatTime as clock, t } from '../../text/text.ts';
 import { formatUniqueList, useDependentServices } from './key-readers.ts';
@@ -45,7 +44,7 @@ export function LatestChange({ open }: { open: OpenKey }): JSX.Element | null {
           {state.kind === 'canary' ? t('View canary') : t('View release {n}', { n: state.record.release })}
         </a>
       )}
-      {mayWriteKey(open.key) && open.draft.value === undefined ? (
+      {mayUndo(open.key) && open.draft.value === undefined ? (
         <button type="button" class="btn" onClick={() => openUndo(change)}>
           <Icon shape="undo" /> {t('Undo…')}
         </button>

@@ -106,7 +106,7 @@ function listIdle(): (readonly [name: string, text: string])[] {
   const reports = files.value.map(({ node, report }) => ({ node, record: report }));
   const texts = {
     drained: t('All instances of {name} are drained or in maintenance.'),
-    stopped: t('{name} has been stopped, so its routes answer 503.'),
+    stopped: t('{name} has no instances, so its routes answer 503.'),
   };
   const waiting = services.value.filter(({ healthy }) => healthy === 0);
   return [

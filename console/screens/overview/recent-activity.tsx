@@ -11,7 +11,7 @@ import type { RecordedChange } from '../../fleet/changes.ts';
 import { type Difference, lookupDifference } from '../../fleet/differences.ts';
 import { EventAuthor, EventLink, listEventNotes, TimelineCoverage } from '../../fleet/event-parts.tsx';
 import { toRecordedChange } from '../../fleet/history-store.ts';
-import { openUndo } from '../../fleet/lazy-undo.tsx';
+import { mayUndo, openUndo } from '../../fleet/lazy-undo.tsx';
 import { quorum } from '../../fleet/members.ts';
 import { usePausedChanges } from '../../fleet/paused-changes.ts';
 import { formatPastTime } from '../../fleet/phrase.ts';
@@ -20,7 +20,7 @@ import { describePropagation } from '../../fleet/propagation.ts';
 import { type LiveTimeline, useTimeline } from '../../fleet/timeline.ts';
 import { buildHref } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
-import { mayRead, mayWriteKey } from '../../store/permissions.ts';
+import { mayRead } from '../../store/permissions.ts';
 import { formatClockTime, formatTimeSpan } from '../../text/quantities.ts';
 import { language, pluralize, t } from '../../text/text.ts';
 import './recent-activity.css';
@@ -133,7 +133,7 @@ function Entry({ event, isNewest }: EntryProps): JSX.Element {
       <span class={isProblemEvent(event) ? 'what problem' : 'what'}>
         <EventAuthor event={event} /> <EventLink event={event} />
       </span>
-      {isByUser && isNewest && isSingleWrite && mayWriteKey(change.key) ? (
+      {isByUser && isNewest && isSingleWrite && mayUndo(change.key) ? (
         <button type="button" class="link" onClick={() => openUndo(change)}>
           {t('Undo…')}
         </button>

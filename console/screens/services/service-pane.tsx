@@ -11,6 +11,7 @@ import { keysRead } from '../../fleet/keys-read.ts';
 import { quorum } from '../../fleet/members.ts';
 import { toPlainText } from '../../fleet/phrase.ts';
 import { ProblemBanner } from '../../fleet/problem-banner.tsx';
+import { isStale } from '../../fleet/problem-summary.ts';
 import { problems } from '../../fleet/problems.ts';
 import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { buildHref } from '../../routing/route.ts';
@@ -110,6 +111,7 @@ function ServiceHealth({ name, service, onAsk }: ServiceHealthProps): JSX.Elemen
 
 function describeAvailability(name: string, all: number, up: number, hasUnchecked: boolean): string {
   if (all === 0) return explainUnknownServices(name) ?? t('No instances are registered.');
+  if (isStale.value) return `${t('Health is unknown')}${t('.')}`;
   if (up < all || hasUnchecked)
     return t('{up} of {instances} available.', { up, instances: pluralize(all, '{n} instance', '{n} instances') });
   return all === 1 ? t('The only instance is healthy.') : t('All {n} instances are healthy.', { n: all });

@@ -54,14 +54,14 @@ function Export(): JSX.Element {
       const size = formatSize(file.size);
       return leased === 0
         ? t('Downloaded {size}', { size })
-        : t('Downloaded {size}, without leases. If imported, keys that had a lease never expire.', { size });
+        : t('Downloaded {size}. Keys with a lease, such as registrations, were skipped: {n}.', { size, n: leased });
     });
   };
   return (
     <Tool
       isReadOnly
       title={t('Export')}
-      text={t('Download all keys under a prefix at a single revision, in the rosterctl export format.')}
+      text={t('Download the permanent keys under a prefix at a single revision, in the rosterctl export format.')}
       work={work}
     >
       <form class="acts" onSubmit={submit}>

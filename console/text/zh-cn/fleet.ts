@@ -70,7 +70,10 @@ export const fleet: Readonly<Record<string, string>> = {
   '*{n} routes of {name} have problems*': '*{name} 有 {n} 条路由存在问题*',
   'The renderer on {name} is unreachable, so its files no longer update.': '{name} 上的渲染器不可达，其文件不再更新。',
   'All instances of {name} are drained or in maintenance.': '{name} 的所有实例均已排空或处于维护中。',
-  '{name} has been stopped, so its routes answer 503.': '{name} 已停止，其路由返回 503。',
+  'Requests for {routes} get 503.': '对 {routes} 的请求会得到 503。',
+  'The cluster has no quorum. This page shows the state as of {time}.':
+    '集群已失去法定多数。本页面显示的是 {time} 时的状态。',
+  '{name} has no instances, so its routes answer 503.': '{name} 没有实例，其路由返回 503。',
   'No instance of {name} is ready yet.': '{name} 尚无就绪的实例。',
   '*{name} is down*': '*{name} 不可用*',
   '*{name} has been down* since {time}': '*{name} 自 {time} 起不可用*',

@@ -56,10 +56,10 @@ export const others: Readonly<Record<string, string>> = {
   'The operation failed.': '操作失败。',
   'Downloaded {size}': '已下载 {size}',
   Export: '导出',
-  'Download all keys under a prefix at a single revision, in the rosterctl export format.':
-    '以 rosterctl export 格式下载某个前缀下同一修订版本的所有键。',
-  'Downloaded {size}, without leases. If imported, keys that had a lease never expire.':
-    '已下载 {size}，不含租约。导入后，原本带租约的键将永不过期。',
+  'Download the permanent keys under a prefix at a single revision, in the rosterctl export format.':
+    '以 rosterctl export 格式下载某个前缀下同一修订版本的所有永久键。',
+  'Downloaded {size}. Keys with a lease, such as registrations, were skipped: {n}.':
+    '已下载 {size}。已跳过带租约的键（例如注册信息）：{n} 个。',
   Import: '导入',
   'Import keys from a JSON file. You can review the changes before they are applied.':
     '从 JSON 文件导入键。应用前可以检查变更。',
