@@ -115,7 +115,7 @@ export class Coordinator {
 
   async #runNextMove(group: GroupSnapshot, options: CallOptions): Promise<WakeCondition | undefined> {
     const state = this.#instance.getState();
-    const admission = decideMove(state, group, performance.now());
+    const admission = decideMove(state, group, this.#instance.policy, performance.now());
     const isMove = admission.kind !== 'stay' && (admission.to === 'stable' || !this.#instance.isOutdated());
     if (isMove)
       return admission.kind === 'queue'
@@ -179,7 +179,8 @@ export class Coordinator {
     const [state, nowMs] = [this.#instance.getState(), performance.now()];
     const isUnchanged =
       state.wanted.id === wanted.id && state.isDrained === isDrained && state.health.kind === health.kind;
-    const isValid = isUnchanged && nowMs < untilMs && decideMove(state, group, nowMs).kind === move.kind;
+    const admission = decideMove(state, group, this.#instance.policy, nowMs);
+    const isValid = isUnchanged && nowMs < untilMs && admission.kind === move.kind;
     if (!isValid || (event.hasTurn && !this.#lease.isHeld)) return;
     this.#turn = turn ?? this.#turn;
     this.#instance.dispatch(event);

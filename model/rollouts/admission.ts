@@ -69,7 +69,7 @@ export function findPause(state: State, group: Group): Pause | undefined {
   });
 }
 
-export function decideMove(state: State, group: Group, nowMs: number): MoveDecision {
+export function decideMove(state: State, group: Group, policy: RolloutPolicy, nowMs: number): MoveDecision {
   const { phase, outlook, wanted, health, troubleMs, failure, trial } = state;
   if (outlook === undefined || failure?.halt === 'pending') return STAY;
   const isHalted = outlook.halt !== undefined || findPause(state, group) !== undefined;
@@ -82,7 +82,8 @@ export function decideMove(state: State, group: Group, nowMs: number): MoveDecis
   if (nowMs < state.admittedMs) return { kind: 'stay', untilMs: state.admittedMs };
   if (hasTurn(state)) {
     if (trial?.version?.id === findNewest(outlook)?.id) return STAY;
-    const isAdmitted = isProven(state) || group.turnCount === 0;
+    // Others may have filled the limit while this turn was not stored, as after a restore.
+    const isAdmitted = hasFreeTurn(state, group, policy) || (isProven(state) && health.kind !== 'healthy');
     return isAdmitted ? { kind: 'take', to: 'newest' } : { kind: 'stay', awaitsTurns: true };
   }
   if (health.kind === 'healthy') {
@@ -128,7 +129,7 @@ function decideDuringHalt(state: State, nowMs: number): MoveDecision {
   return health.kind === 'healthy' && runsEndedCanary(state) && !hasFailed ? { kind: 'queue', to: 'stable' } : STAY;
 }
 
-/** Whether the instance at the head of its queue is within the group's limit of turns. */
+/** Whether the other instances' turns leave room for this one's within the group's limit. */
 export function hasFreeTurn(state: State, group: Group, policy: RolloutPolicy): boolean {
   const isTested = isProven(state) || state.outlook?.halt !== undefined;
   const allowed = isTested ? countAllowedTurns(policy.maxParallel, group.members + 1) : 1;
