@@ -110,6 +110,8 @@ export interface TimelineEvent extends EventFields {
   readonly kind: EventKind;
   /** The first change of the action, which has its revision, time and author. */
   readonly change: TimelineChange;
+  /** The changes that were joined with `change`, in any order. */
+  readonly laterWrites?: readonly TimelineChange[];
   /** Set if the action consists of `change` alone, so that reverting that key undoes all of it. */
   readonly isSingleWrite?: boolean;
 }
@@ -145,6 +147,20 @@ export const toKeyText = (key: ByteText): string => decodeUtf8(key) ?? key;
 
 export const byRevision = (a: TimelineEvent, b: TimelineEvent): number => a.change.revision - b.change.revision;
 
+export const listWrites = ({ change, laterWrites = [] }: TimelineEvent): TimelineChange[] => [change, ...laterWrites];
+
+export const findLastWrite = ({ change, laterWrites = [] }: TimelineEvent): TimelineChange =>
+  laterWrites.reduce((last, each) => (each.revision > last.revision ? each : last), change);
+
+/** Returns the writes of one event that consists of `first` and `others`. */
+export const joinWrites = (
+  first: TimelineEvent,
+  others: readonly TimelineEvent[],
+): Required<Pick<TimelineEvent, 'change' | 'laterWrites'>> => ({
+  change: first.change,
+  laterWrites: [...(first.laterWrites ?? []), ...others.flatMap(listWrites)],
+});
+
 /** Joins the events with the same `selectKey` into one that lists all of their instances. */
 export function joinInstances(
   events: readonly TimelineEvent[],
@@ -152,7 +168,13 @@ export function joinInstances(
 ): TimelineEvent[] {
   const groups = groupBy(events, (event) => JSON.stringify(selectKey(event)));
   return [...groups.values()].flatMap((group) =>
-    group.slice(0, 1).map((first) => ({ ...first, instances: group.flatMap(({ instances = [] }) => instances) })),
+    group
+      .slice(0, 1)
+      .map((first) => ({
+        ...first,
+        ...joinWrites(first, group.slice(1)),
+        instances: group.flatMap(({ instances = [] }) => instances),
+      })),
   );
 }
 

@@ -10,6 +10,7 @@ import {
   createEvent,
   type EventKind,
   joinInstances,
+  joinWrites,
   type TimelineChange,
   parseInstanceKey,
   type TimelineEvent,
@@ -157,13 +158,13 @@ function mergeSteps(steps: readonly TimelineEvent[], hasDocument: boolean): Time
 }
 
 function mergePair(first: TimelineEvent, second: TimelineEvent, hasDocument: boolean): TimelineEvent | undefined {
-  const keep = (winner: TimelineEvent): TimelineEvent => ({ ...winner, change: first.change });
+  const keep = (winner: TimelineEvent): TimelineEvent => ({ ...winner, ...joinWrites(first, [second]) });
   if (first.kind === second.kind && first.change.key !== second.change.key)
     return keep(first.detail === undefined ? second : first);
   if (first.kind === 'instance-withdrawn' && isRemoval(second)) return keep(second);
   // The failure record of an instance that is stopped is deleted too.
   if (first.kind === 'instance-recovered' && first.change.type === 'delete' && isRemoval(second)) return keep(second);
-  if (isRemoval(first) && second.kind === 'instance-recovered') return first;
+  if (isRemoval(first) && second.kind === 'instance-recovered') return keep(first);
   for (const [cause, effect] of [
     [first, second],
     [second, first],

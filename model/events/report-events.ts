@@ -13,6 +13,7 @@ import {
   createEvent,
   type EventFields,
   type EventKind,
+  joinWrites,
   type TimelineChange,
   type TimelineEvent,
   toKeyText,
@@ -201,7 +202,7 @@ function mergeAcrossNodes(events: readonly TimelineEvent[]): TimelineEvent[] {
     // Each load balancer has its own counts in a finding.
     const isSame = last?.kind === kind && (last.detail === detail || kind === 'finding-started');
     if (isSame && areClose(last.change, event.change))
-      merged[at] = { ...last, nodes: [...new Set([...(last.nodes ?? []), ...nodes])] };
+      merged[at] = { ...last, ...joinWrites(last, [event]), nodes: [...new Set([...(last.nodes ?? []), ...nodes])] };
     else latest.set(topic, merged.push(event) - 1);
   }
   return merged;

@@ -3,22 +3,12 @@ import { encodeUtf8 } from '../byte-text.ts';
 import { groupBy } from '../grouping.ts';
 import { isInternalRecord } from '../records/system-keys.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
-import {
-  areClose,
-  byRevision,
-  createEvent,
-  isUserEvent,
-  type TimelineChange,
-  type TimelineEvent,
-  toKeyText,
-} from './event.ts';
+import { areClose, byRevision, createEvent, type TimelineChange, type TimelineEvent, toKeyText } from './event.ts';
 import { listInstanceEvents } from './instance-events.ts';
 import { listOverrideEvents } from './override-events.ts';
 import { listReleaseEvents } from './release-events.ts';
+import { foldRepeats } from './repeats.ts';
 import { listReportEvents } from './report-events.ts';
-
-/** An automated client's writes to the same keys are one event, unless it pauses for longer than this. */
-const REPEAT_GAP_MS = 60_000;
 
 /** `roots` are the layout prefixes, with trailing slashes. Returns the oldest event first. */
 export function buildTimeline(history: readonly TimelineChange[], roots: readonly string[]): TimelineEvent[] {
@@ -63,28 +53,4 @@ function listKeyEvents(writes: readonly TimelineChange[]): TimelineEvent[] {
   const isDeletion = writes.every(({ type }) => type === 'delete');
   const kind = isDeletion ? 'keys-deleted' : writes.every(({ created }) => created) ? 'keys-created' : 'keys-changed';
   return [createEvent(kind, first, { keys: writes.map(({ key }) => toKeyText(key)) })];
-}
-
-function foldRepeats(actions: readonly TimelineEvent[]): TimelineEvent[] {
-  const folded: TimelineEvent[] = [];
-  let runs = new Map<string, { at: number; last: TimelineChange }>();
-  for (const event of actions) {
-    const { kind, keys = [], change } = event;
-    if (kind !== 'keys-changed' || isUserEvent(event) || change.author.reason !== '') {
-      // Without times, any other action ends the runs, so that a later write is not shown before that action.
-      if (change.author.time === undefined) runs = new Map();
-      folded.push(event);
-      continue;
-    }
-    const name = keys.join('\n');
-    const run = runs.get(name);
-    if (run === undefined || !areClose(run.last, change, REPEAT_GAP_MS)) {
-      runs.set(name, { at: folded.push(event) - 1, last: change });
-      continue;
-    }
-    const first = folded[run.at] ?? event;
-    folded[run.at] = { ...first, repeats: (first.repeats ?? 1) + 1, isSingleWrite: false };
-    run.last = change;
-  }
-  return folded;
 }

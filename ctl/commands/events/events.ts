@@ -4,7 +4,8 @@ import { isHistoryUnsupported } from '../../../client/history/authors.ts';
 import { hasCode, isPermanent, RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import { encodeUtf8 } from '../../../model/byte-text.ts';
-import { identifyEvent, type TimelineEvent } from '../../../model/events/event.ts';
+import type { TimelineEvent } from '../../../model/events/event.ts';
+import { EventFeed } from '../../../model/events/feed.ts';
 import {
   computeFollowDelayMs,
   type TimelineOmission,
@@ -183,8 +184,8 @@ async function follow(
   { last: start, hasTimes }: Period,
 ): Promise<void> {
   const { signal } = context.io;
-  let [timeline, last, printed] = [initial, start, start];
-  let known = new Set(initial.events.map(identifyEvent));
+  let [timeline, last] = [initial, start];
+  const feed = new EventFeed(initial, start, performance.now());
   let [delayMs, isFailing] = [computeFollowDelayMs(0), false];
   while (!signal.aborted) {
     await sleep(delayMs, signal).catch(() => {});
@@ -210,11 +211,6 @@ async function follow(
     if (hasTimes) delayMs = computeFollowDelayMs(performance.now() - startedMs);
     for (const omission of timeline.omissions)
       if (omission.newest.revision > settled) warn(context, describeOmission(omission));
-    const ready = timeline.events.filter(({ change }) => change.revision <= settled);
-    // A late write can change an event that was already printed, such as a deregistration that proves to be a crash.
-    const isNew = (event: TimelineEvent): boolean =>
-      event.change.revision > printed || (event.kind === 'instance-crashed' && !known.has(identifyEvent(event)));
-    printEvents(context, ready.filter(isNew));
-    [known, printed] = [new Set(ready.map(identifyEvent)), settled];
+    printEvents(context, feed.take(timeline, last, performance.now()));
   }
 }

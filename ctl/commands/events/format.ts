@@ -44,7 +44,7 @@ function describeCause(event: TimelineEvent): string {
 }
 
 export function toEventJson(event: TimelineEvent): object {
-  const { kind, change, isSingleWrite: _, instances, ...fields } = event;
+  const { kind, change, isSingleWrite: _, laterWrites: _laterWrites, instances, ...fields } = event;
   const { time, name, reason, token } = change.author;
   return {
     time: time === undefined ? null : new Date(time).toISOString(),

@@ -95,6 +95,23 @@ describe.each(stores)('on %s', (kind, start) => {
     expect(lines.map((line) => JSON.parse(line).message)).toEqual(['Created /a', 'Created /b', 'Created /c']);
   });
 
+  it('follows an instance from its withdrawal to its deregistration', async () => {
+    const put = (state: string) => fixture.prepare(`put /catalog/web/1 {"ip":"10.0.0.1","port":80,"state":"${state}"}`);
+    await put('up');
+    await put('draining');
+    const stop = new AbortController();
+    let output = '';
+    const onStdout = (text: string) => {
+      output = text;
+    };
+    const following = fixture.ctl('events -f', { signal: stop.signal, onStdout });
+    await expect.poll(() => output).toContain('stopped taking traffic');
+    await fixture.prepare('del /catalog/web/1');
+    await expect.poll(() => output).toContain(isEtcd ? 'left' : 'deregistered');
+    stop.abort();
+    await following;
+  });
+
   it('selects a period by time, which etcd cannot', async () => {
     for (const key of ['/a', '/b', '/c']) {
       await fixture.prepare(`put ${key} 1`);
