@@ -133,6 +133,10 @@ export const isUserEvent = ({ kind, change: { key, author } }: TimelineEvent): b
   !kind.startsWith('instance-') &&
   isUserChange(kind.startsWith('certificate-') && key.includes('/imported/') ? '' : key, author);
 
+/** Without its end, a problem would look as if it lasted. Clients notice an emptied route, even if it was intended. */
+export const isRoutineEvent = (event: TimelineEvent): boolean =>
+  !isUserEvent(event) && !isProblemEvent(event) && !/-(recovered|ended|reachable|aborted|emptied)$/.test(event.kind);
+
 /** Stays the same when later changes are merged into the event. */
 export const identifyEvent = ({ kind, change, subject = '', detail = '' }: TimelineEvent): string =>
   `${change.revision} ${kind} ${change.key} ${subject} ${kind === 'renderer-problem' ? detail : ''}`;
@@ -168,13 +172,11 @@ export function joinInstances(
 ): TimelineEvent[] {
   const groups = groupBy(events, (event) => JSON.stringify(selectKey(event)));
   return [...groups.values()].flatMap((group) =>
-    group
-      .slice(0, 1)
-      .map((first) => ({
-        ...first,
-        ...joinWrites(first, group.slice(1)),
-        instances: group.flatMap(({ instances = [] }) => instances),
-      })),
+    group.slice(0, 1).map((first) => ({
+      ...first,
+      ...joinWrites(first, group.slice(1)),
+      instances: group.flatMap(({ instances = [] }) => instances),
+    })),
   );
 }
 

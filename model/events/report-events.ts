@@ -32,6 +32,11 @@ interface Condition extends Pick<EventFields, 'service' | 'detail'> {
   readonly removal?: EventKind;
 }
 
+/** The route has no instance in use, whether or not any is still registered. */
+const isEmptyState = (state: string): boolean => state === 'unavailable' || state === 'retained';
+
+const isSameState = (a: string, b: string): boolean => a === b || (isEmptyState(a) && isEmptyState(b));
+
 /** `changes` are in order of revision. */
 export function listReportEvents(changes: readonly TimelineChange[]): TimelineEvent[] {
   const conditions = new Map<string, ReadonlyMap<string, Condition>>();
@@ -58,7 +63,7 @@ function compareReports(change: TimelineChange, known: Map<string, ReadonlyMap<s
   for (const [id, condition] of after) {
     const previous = before.get(id)?.state ?? '';
     if (condition.state === undefined) after.set(id, { ...condition, state: previous });
-    else if (condition.state !== previous)
+    else if (!isSameState(condition.state, previous))
       add(condition.state === '' ? condition.recovery : condition.problem, condition);
   }
   // A report also ends when its renderer stops, which says nothing about its subjects.
@@ -82,13 +87,13 @@ function listConditions(key: string, value: string): Condition[] {
 
 function toRouteCondition(service: string, node: string, { route, state, reason }: RouteVerdict): Condition {
   const known = state as RouteState;
-  const isProblem = ['unavailable', 'unserved'].includes(state) || isRouteProblem(known);
+  const isProblem = known === 'unserved' || isRouteProblem(known);
   return {
     // `partial` accompanies another state. A route with other options is the same route.
     id: `${state === 'partial' ? state : 'route'} ${route.replace(/:.*/s, '')}`,
-    state: isProblem || known === 'retained' ? state : known === 'active' ? '' : undefined,
-    // If the last instance has crashed or expired, that is an event of its own.
-    problem: known === 'retained' ? 'route-emptied' : 'route-problem',
+    state: isProblem || isEmptyState(state) ? state : known === 'active' ? '' : undefined,
+    // The last instance's own event says whether it left through a failure.
+    problem: isEmptyState(state) ? 'route-emptied' : 'route-problem',
     recovery: 'route-recovered',
     ...(state !== 'partial' && { removal: 'route-removed' }),
     service,

@@ -4,7 +4,13 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { identifyEvent, isProblemEvent, isUserEvent, type TimelineEvent } from '../../../model/events/event.ts';
+import {
+  identifyEvent,
+  isProblemEvent,
+  isRoutineEvent,
+  isUserEvent,
+  type TimelineEvent,
+} from '../../../model/events/event.ts';
 import { groupBy } from '../../../model/grouping.ts';
 import { findCause } from '../../fleet/causes.ts';
 import type { RecordedChange } from '../../fleet/changes.ts';
@@ -27,17 +33,13 @@ import './recent-activity.css';
 
 const EVENTS_PER_PAGE = 20;
 
-/** Without its end, a problem would look as if it lasted. */
-const isRoutine = (event: TimelineEvent): boolean =>
-  !isUserEvent(event) && !isProblemEvent(event) && !/-(recovered|ended|reachable|aborted)$/.test(event.kind);
-
 export function RecentActivity(): JSX.Element {
   const timeline = useTimeline();
   const [showsRoutine, setShowsRoutine] = useState(false);
   const [limit, setLimit] = useState(EVENTS_PER_PAGE);
   const { visible, newerCount, showNewer, hoverHandlers } = usePausedChanges(
     timeline.events
-      .filter((event) => showsRoutine || !isRoutine(event))
+      .filter((event) => showsRoutine || !isRoutineEvent(event))
       .map((event) => ({ event, revision: event.change.revision }))
       .reverse(),
   );

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatEnvelope } from '../../../model/certificates/records.ts';
-import type { EventKind } from '../../../model/events/event.ts';
+import { type EventKind, isProblemEvent, isRoutineEvent } from '../../../model/events/event.ts';
 import { type TimelineLimits, TimelineReader } from '../../../model/events/reader.ts';
 import { buildTimeline } from '../../../model/events/timeline.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
@@ -263,17 +263,33 @@ describe('reports', () => {
       EXPIRY,
     );
     expect(describeHistory(history)).toEqual([
-      'Route web.test of web has a problem on lb-1, lb-2: no healthy instances (503)',
+      'Route web.test of web answers 503 on lb-1, lb-2 because no instance is in use',
       'Route web.test of web became active on lb-1, lb-2',
       'Requests to web at web.test began to fail on lb-1: the proxy cannot connect to any instance (10.0.0.1:80)',
       'Lost contact with an agent or renderer on lb-1',
     ]);
   });
 
-  it('does not call the route of a stopped service a problem', () => {
+  it.each(['retained', 'unavailable', 'unavailable retained', 'unavailable pending retained unavailable'])(
+    'reports a route without an instance in use once, as no problem and not as routine: %s',
+    (states) => {
+      const history = new MemoryHistory();
+      for (const state of ['active', ...states.split(' ')]) {
+        history.write(routes('lb-1', state));
+        history.wait(10_000);
+      }
+      const events = buildTimeline(history.changes, DEFAULT_ROOTS);
+      expect(events.map((event) => [event.kind, isProblemEvent(event), isRoutineEvent(event)])).toEqual([
+        ['route-emptied', false, false],
+      ]);
+    },
+  );
+
+  it('reports the removal of a route that was unavailable and then retained', () => {
     const history = new MemoryHistory();
-    for (const state of ['active', 'retained']) history.write(routes('lb-1', state));
-    expect(buildTimeline(history.changes, DEFAULT_ROOTS)).toMatchObject([{ kind: 'route-emptied' }]);
+    for (const state of ['unavailable', 'retained']) history.write(routes('lb-1', state));
+    history.write({ '/_roster/traffic/web/routes/lb-1': undefined });
+    expect(describeHistory(history).slice(1)).toEqual(['Route web.test of web was removed on lb-1']);
   });
 
   it("limits a service's timeline to its own configuration, files, certificates and nodes", async () => {
