@@ -14,6 +14,8 @@ export const EVENT_TEXTS: Readonly<Record<EventKind, string>> = {
   'instance-crashed': '{instances} crashed',
   'instance-expired': 'Lost contact with {nodes}, so {instances} expired',
   'instance-left': '{instances} left',
+  'instances-forgotten': 'Forgot {instances}, which had expired or crashed',
+  'service-forgotten': 'Forgot all expired and crashed instances of {service}',
   drained: 'Drained {instances}',
   maintenance: 'Started maintenance of {instances}',
   resumed: 'Resumed {instances}',
@@ -40,6 +42,7 @@ export const EVENT_TEXTS: Readonly<Record<EventKind, string>> = {
   'route-recovered': 'Route {subject} of {service} became active on {nodes}',
   'route-emptied': 'Route {subject} of {service} answers 503 on {nodes} because no instance is in use',
   'route-removed': 'Route {subject} of {service} was removed on {nodes}',
+  'route-moved': 'Moved route {subject} to {service}',
   'renderer-started': 'A renderer started on {nodes}',
   'renderer-stopped': 'A renderer stopped on {nodes}',
   'renderer-problem': 'The renderer of {subject} reported a problem on {nodes}',
@@ -59,6 +62,7 @@ export const EVENT_TEXTS: Readonly<Record<EventKind, string>> = {
 export const EVENT_PHRASES = {
   more: '{names} and {count} more',
   repeated: '{event}, {count} times',
+  previousOwner: 'The route belonged to {service}',
   unknownNode: 'an agent or application',
 } as const;
 
@@ -95,9 +99,10 @@ export function describeEvent(event: TimelineEvent, translate = fillIn): string 
 
 /** Returns the line that explains the event, or ''. For a release, it names the changed keys. */
 export function describeDetail(
-  { detail, release, keys = [], subject = '' }: TimelineEvent,
+  { detail, release, keys = [], subject = '', previousService }: TimelineEvent,
   translate = fillIn,
 ): string {
+  if (previousService !== undefined) return translate(EVENT_PHRASES.previousOwner, { service: previousService });
   const names = release === undefined ? [] : keys.map((key) => key.slice(subject.length));
   return (
     detail ??

@@ -40,6 +40,8 @@ const IS_PROBLEM = {
   'instance-crashed': true,
   'instance-expired': true,
   'instance-left': false,
+  'instances-forgotten': false,
+  'service-forgotten': false,
   drained: false,
   maintenance: false,
   resumed: false,
@@ -66,6 +68,7 @@ const IS_PROBLEM = {
   'route-recovered': false,
   'route-emptied': false,
   'route-removed': false,
+  'route-moved': false,
   'renderer-started': false,
   'renderer-stopped': false,
   'renderer-problem': true,
@@ -90,8 +93,10 @@ export interface EventInstance extends InstanceName {
 export interface EventFields {
   readonly instances?: readonly EventInstance[];
   readonly nodes?: readonly string[];
-  /** The service of a route or a finding. */
+  /** The service of a route, a finding or forgotten instances. */
   readonly service?: string;
+  /** The service that had a route before it was moved. */
+  readonly previousService?: string;
   /** A configuration's prefix, a route, a file's path or a certificate's names. */
   readonly subject?: string;
   readonly release?: number;
@@ -128,10 +133,16 @@ export function createEvent(kind: EventKind, change: TimelineChange, fields: Eve
 
 export const isProblemEvent = ({ kind }: TimelineEvent): boolean => IS_PROBLEM[kind];
 
+/** Users cause these events by writing keys that otherwise hold reports. */
+const COMMAND_KINDS: readonly EventKind[] = ['route-moved', 'instances-forgotten', 'service-forgotten'];
+
 /** Applications register under their own names, which does not make that a user's action. */
 export const isUserEvent = ({ kind, change: { key, author } }: TimelineEvent): boolean =>
   !kind.startsWith('instance-') &&
-  isUserChange(kind.startsWith('certificate-') && key.includes('/imported/') ? '' : key, author);
+  isUserChange(
+    COMMAND_KINDS.includes(kind) || (kind.startsWith('certificate-') && key.includes('/imported/')) ? '' : key,
+    author,
+  );
 
 /** Without its end, a problem would look as if it lasted. Clients notice an emptied route, even if it was intended. */
 export const isRoutineEvent = (event: TimelineEvent): boolean =>

@@ -57,7 +57,16 @@ export class ServiceScope {
   }
 
   /** The reader has already limited the other kinds of events to the service. */
-  includes({ kind, change, instances = [], nodes = [], subject = '' }: TimelineEvent): boolean {
+  includes({
+    kind,
+    change,
+    instances = [],
+    nodes = [],
+    subject = '',
+    service,
+    previousService,
+  }: TimelineEvent): boolean {
+    if (kind === 'route-moved') return [service, previousService].includes(this.#name);
     if (kind.startsWith('certificate-')) return subject.split(', ').some((name) => this.#hosts.has(name));
     if (change.key.startsWith(PUBLISHED_PREFIX)) return true;
     const isAboutNode = kind.startsWith('node-') || kind.startsWith('renderer-');

@@ -5,13 +5,16 @@ import { NODES_PREFIX } from '../fleet/node-record.ts';
 import { MIGRATION_PREFIX, RESERVED_PREFIXES } from '../prefixes.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX, SUBSCRIBERS_PREFIX } from '../releases/prefixes.ts';
 import { PUBLISHED_PREFIX } from '../renderer-report.ts';
+import { OWNERS_PREFIX } from '../routes/owner-record.ts';
 import { DRAINS_PREFIX } from '../services/drain-record.ts';
 import { FAILURES_PREFIX } from '../services/failure.ts';
+import { MARKERS_PREFIX } from '../services/hold-marker.ts';
 import { NODE_DRAINS_PREFIX } from '../services/node-drain.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { READS_PREFIX } from '../services/reads.ts';
 import { TRAFFIC_PREFIX } from '../traffic/prefix.ts';
 import { type TimelineChange, toKeyText } from './event.ts';
+import { mayForget } from './forget-events.ts';
 import { parseReleaseKey } from './release-events.ts';
 import { isCertificateKey } from './report-events.ts';
 import type { ServiceScope } from './service-scope.ts';
@@ -81,6 +84,9 @@ export function listFleetSources(roots: readonly ByteText[], service: string | u
   const others = [PUBLISHED_PREFIX, ...(service === undefined ? [] : [NODE_DRAINS_PREFIX, READS_PREFIX + suffix])];
   return [
     ...[...perService.map((root) => root + suffix), ...others].map((prefix) => createRecordSource(prefix)),
+    // The traffic prefix of the whole fleet already contains the owners.
+    ...(service === undefined ? [] : [createRecordSource(OWNERS_PREFIX, ({ author }) => !author.automated)]),
+    { ...createRecordSource(MARKERS_PREFIX + suffix, mayForget), needsValues: false },
     createRecordSource(NODES_PREFIX, ({ created, type }) => created || type === 'delete'),
     createRecordSource(CERTIFICATES_PREFIX, ({ key }) => isCertificateKey(key)),
   ];

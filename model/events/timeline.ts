@@ -4,7 +4,9 @@ import { groupBy } from '../grouping.ts';
 import { isInternalRecord } from '../records/system-keys.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { areClose, byRevision, createEvent, type TimelineChange, type TimelineEvent, toKeyText } from './event.ts';
+import { listForgetEvents } from './forget-events.ts';
 import { listInstanceEvents } from './instance-events.ts';
+import { listMoveEvents } from './move-events.ts';
 import { listOverrideEvents } from './override-events.ts';
 import { listReleaseEvents } from './release-events.ts';
 import { foldRepeats } from './repeats.ts';
@@ -25,7 +27,7 @@ export function buildTimeline(history: readonly TimelineChange[], roots: readonl
     ({ kind, nodes, change }) =>
       kind !== 'node-unreachable' || !expiries.get(nodes?.[0])?.some((expiry) => areClose(expiry.change, change)),
   );
-  return [...foldRepeats(actions), ...instances, ...reports].sort(byRevision);
+  return [...foldRepeats(actions), ...listForgetEvents(changes), ...instances, ...reports].sort(byRevision);
 }
 
 function listActions(transaction: readonly TimelineChange[], roots: readonly string[]): TimelineEvent[] {
@@ -44,7 +46,7 @@ function listActions(transaction: readonly TimelineChange[], roots: readonly str
   const edits = [...listOverrideEvents(transaction), ...listKeyEvents(writes)];
   // A node's drain also covers the instances that have no override, and its undo needs the checks of a drain.
   const isSingleWrite = transaction.length === 1 && edits.length === 1 && !edits[0]?.kind.startsWith('node-');
-  return [...releases, ...edits.map((event) => ({ ...event, isSingleWrite }))];
+  return [...releases, ...listMoveEvents(transaction), ...edits.map((event) => ({ ...event, isSingleWrite }))];
 }
 
 function listKeyEvents(writes: readonly TimelineChange[]): TimelineEvent[] {

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatEnvelope } from '../../../model/certificates/records.ts';
-import { type EventKind, isProblemEvent, isRoutineEvent } from '../../../model/events/event.ts';
+import { type EventKind, isProblemEvent, isRoutineEvent, isUserEvent } from '../../../model/events/event.ts';
 import { type TimelineLimits, TimelineReader } from '../../../model/events/reader.ts';
 import { buildTimeline } from '../../../model/events/timeline.ts';
 import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
@@ -199,6 +199,48 @@ describe('actions', () => {
       'Aborted the canary of release 4 of /app/',
       'Requested a rolling restart of /app/',
     ]);
+  });
+
+  const owner = (service: string) => `/_roster/traffic//owners/web.test/x,${service}`;
+  const marker = (id: string) => `/_roster/holds/instances/web/${id}`;
+  const WHY = { ...ANN, reason: 'why' };
+
+  it("reports a user's move of a route to both services, but not the records of load balancers", async () => {
+    const history = new MemoryHistory();
+    history.write({ [owner('web')]: '{"sinceMs":1}' });
+    history.write({ [owner('web')]: undefined, [owner('next')]: '{"sinceMs":2}' }, WHY);
+    history.write({ [owner('next')]: '{"sinceMs":2,"leftMs":3}' });
+    for (const service of [undefined, 'web', 'next']) {
+      const { events } = await read(history, service);
+      expect(describeAll(events)).toEqual(['Moved route web.test/x to next: The route belonged to web']);
+      expect([events[0]!.change.author, isUserEvent(events[0]!), events[0]!.isSingleWrite]).toMatchObject([
+        WHY,
+        true,
+        undefined,
+      ]);
+    }
+    expect((await read(history, 'api')).events).toEqual([]);
+  });
+
+  it('joins the writes with which a user forgets instances, and ignores an application that deregisters', async () => {
+    const history = new MemoryHistory();
+    history.write(Object.fromEntries(['1', '2', '3', '4'].map((id) => [marker(id), '{}'])));
+    history.write({ [FAILURE]: failure('exited', { exited: true }) });
+    history.write({ [marker('1')]: undefined }, { name: 'application' });
+    history.write({ [marker('2')]: undefined }, WHY);
+    history.write({ [marker('3')]: undefined }, ANN);
+    history.write({ [FAILURE]: undefined }, ANN);
+    history.write({ [marker('')]: '2027-01-01T00:00:00Z' }, ANN);
+    history.write({ [marker('4')]: undefined });
+    history.write({ [marker('')]: undefined }, EXPIRY);
+    for (const service of [undefined, 'web']) {
+      const events = (await read(history, service)).events.slice(1);
+      expect(describeAll(events)).toEqual([
+        'Forgot web/2, which had expired or crashed',
+        'Forgot all expired and crashed instances of web',
+      ]);
+      expect([events.every(isUserEvent), events[1]!.instances?.map(({ id }) => id)]).toEqual([true, ['3', 'a:web:80']]);
+    }
   });
 
   it("folds an anonymous client's repeated writes, but never a user's", () => {

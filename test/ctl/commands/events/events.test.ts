@@ -64,6 +64,23 @@ describe.each(stores)('on %s', (kind, start) => {
     );
   });
 
+  it('says who moved a route or forgot a service, and why', async () => {
+    for (const line of [
+      'put /catalog/next/1 {"ip":"10.0.0.1","port":80,"routes":["a.com"]}',
+      'route move a.com next -m first',
+      'put /catalog/last/1 {"ip":"10.0.0.2","port":80,"routes":["a.com"]}',
+      'route move a.com last -m launch',
+      'service forget next -m retired',
+    ])
+      await fixture.prepare(line);
+    const because = (reason: string) => (isEtcd ? {} : { reason, author: { kind: 'claimed' } });
+    expect((await readJson('events next')).events.slice(-2)).toMatchObject([
+      { kind: 'route-moved', subject: 'a.com', service: 'last', previousService: 'next', ...because('launch') },
+      { kind: 'service-forgotten', service: 'next', ...because('retired') },
+    ]);
+    if (!isEtcd) expect((await fixture.ctl('events')).stdout).toMatch(/Moved route a.com to next\n +by .*: first\n/);
+  });
+
   it('starts at the last compaction', async () => {
     for (const line of [
       'put /a 1',
@@ -143,7 +160,10 @@ describe.each(stores)('on %s', (kind, start) => {
     ])
       await fixture.prepare(line);
     expect(await listMessages('events', 'viewer:pw')).toEqual(['Created /team/a']);
-    expect((await readJson('events web', 'viewer:pw')).unreadable).toEqual(['/_roster/renderers/']);
+    expect((await readJson('events web', 'viewer:pw')).unreadable).toEqual([
+      '/_roster/renderers/',
+      '/_roster/traffic//owners/',
+    ]);
     expect((await fixture.ctl('events', {}, 'viewer:pw')).stderr).toMatch(/may not read all of\s+\/services\//);
   });
 });
