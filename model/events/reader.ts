@@ -17,7 +17,7 @@ import {
   type TimelineSource,
   toPrefixRange,
 } from './sources.ts';
-import { buildTimeline } from './timeline.ts';
+import { buildTimeline, selectPeriod } from './timeline.ts';
 
 export interface KeyAtRevision {
   readonly key: ByteText;
@@ -49,6 +49,8 @@ export interface TimelineQuery {
   /** The layout prefixes, with trailing slashes. */
   readonly roots: readonly ByteText[];
   readonly limits: TimelineLimits;
+  /** Changes before this revision only complete the events that end at or after it. */
+  readonly periodStart?: number;
 }
 
 /** A source that had more changes than the limits allow. */
@@ -94,7 +96,7 @@ export class TimelineReader {
    * `first - 1` must not be compacted. A read that has failed can be repeated.
    */
   async read(first: number, last: number): Promise<Timeline> {
-    const { roots, service } = this.#query;
+    const { roots, service, periodStart = 0 } = this.#query;
     const scope = this.#scope;
     await this.#readScope(last);
     const fleet = listFleetSources(roots, service);
@@ -105,11 +107,13 @@ export class TimelineReader {
       .flat()
       .filter((change) => scope === undefined || !change.key.startsWith(PUBLISHED_PREFIX) || scope.isOwnFile(change));
     return {
-      events: buildTimeline(changes, roots).filter((event) => scope?.includes(event) ?? true),
+      events: selectPeriod(buildTimeline(changes, roots), periodStart).filter(
+        (event) => scope?.includes(event) ?? true,
+      ),
       unreadable: [...fleet, ...configuration]
         .filter(({ required }) => !required.every((range) => coversRange(this.#store.readable, range)))
         .map(({ name }) => name),
-      omissions: [...this.#omissions.values()],
+      omissions: [...this.#omissions.values()].filter(({ newest }) => newest.revision >= periodStart),
     };
   }
 

@@ -3,13 +3,21 @@ import { encodeUtf8 } from '../byte-text.ts';
 import { groupBy } from '../grouping.ts';
 import { isInternalRecord } from '../records/system-keys.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
-import { areClose, byRevision, createEvent, type TimelineChange, type TimelineEvent, toKeyText } from './event.ts';
+import {
+  areClose,
+  byRevision,
+  createEvent,
+  findLastWrite,
+  type TimelineChange,
+  type TimelineEvent,
+  toKeyText,
+} from './event.ts';
 import { listForgetEvents } from './forget-events.ts';
 import { listInstanceEvents } from './instance-events.ts';
 import { listMoveEvents } from './move-events.ts';
 import { listOverrideEvents } from './override-events.ts';
 import { listReleaseEvents } from './release-events.ts';
-import { foldRepeats } from './repeats.ts';
+import { foldRepeats, isRepeatable, selectRepeats } from './repeats.ts';
 import { listReportEvents } from './report-events.ts';
 
 /** `roots` are the layout prefixes, with trailing slashes. Returns the oldest event first. */
@@ -28,6 +36,16 @@ export function buildTimeline(history: readonly TimelineChange[], roots: readonl
       kind !== 'node-unreachable' || !expiries.get(nodes?.[0])?.some((expiry) => areClose(expiry.change, change)),
   );
   return [...foldRepeats(actions), ...listForgetEvents(changes), ...instances, ...reports].sort(byRevision);
+}
+
+/** Keeps the events that have a write at revision `first` or later. Of repeated writes, only those count. */
+export function selectPeriod(events: readonly TimelineEvent[], first: number): TimelineEvent[] {
+  return events
+    .filter((event) => findLastWrite(event).revision >= first)
+    .flatMap((event) =>
+      isRepeatable(event) && event.change.revision < first ? (selectRepeats(event, first) ?? []) : event,
+    )
+    .sort(byRevision);
 }
 
 function listActions(transaction: readonly TimelineChange[], roots: readonly string[]): TimelineEvent[] {

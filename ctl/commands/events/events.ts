@@ -4,7 +4,7 @@ import { isHistoryUnsupported } from '../../../client/history/authors.ts';
 import { hasCode, isPermanent, RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import { encodeUtf8 } from '../../../model/byte-text.ts';
-import type { TimelineEvent } from '../../../model/events/event.ts';
+import { type TimelineEvent, WRITE_GAP_MS } from '../../../model/events/event.ts';
 import { EventFeed } from '../../../model/events/feed.ts';
 import {
   computeFollowDelayMs,
@@ -71,8 +71,9 @@ async function showEvents(context: Context, service: string | undefined, flags: 
     service,
     roots: resolveLayoutRoots(flags).map(encodeUtf8),
     limits: LIMITS,
+    periodStart: period.first,
   });
-  const timeline = await reader.read(period.first, period.last);
+  const timeline = await reader.read(period.firstRead, period.last);
   const limit = flags.limit ?? (flags.since === undefined ? DEFAULT_LIMIT : 0);
   const events = limit > 0 ? timeline.events.slice(-limit) : timeline.events;
   const hidden = timeline.events.length - events.length;
@@ -91,6 +92,8 @@ async function showEvents(context: Context, service: string | undefined, flags: 
 
 interface Period {
   readonly first: number;
+  /** Up to one join window before `first`, so that an event that spans the start is read in full. */
+  readonly firstRead: number;
   readonly last: number;
   /** The history is complete after this revision. */
   readonly compactRevision: number;
@@ -118,8 +121,16 @@ async function resolvePeriod(context: Context, store: ClientHistoryStore, flags:
   });
   const compactRevision = await store.readCompactRevision();
   const last = until === undefined ? await store.readRevision() : (await findRevision(until.getTime())).revision;
-  const first = Math.max(start?.revision ?? 0, compactRevision, 1) + 1;
-  return { first, last, compactRevision, startMs: start?.first_time_ms || undefined, hasTimes: start !== undefined };
+  const earlier = since === undefined ? start : await findRevision(Math.max(since.getTime() - WRITE_GAP_MS - 1, 1));
+  const findNext = (revision = 0): number => Math.max(revision, compactRevision, 1) + 1;
+  return {
+    first: findNext(start?.revision),
+    firstRead: findNext(earlier?.revision),
+    last,
+    compactRevision,
+    startMs: start?.first_time_ms || undefined,
+    hasTimes: start !== undefined,
+  };
 }
 
 const nameSource = (source: string): string => (source === '' ? "users' keys" : source);

@@ -395,6 +395,21 @@ describe('the reader', () => {
     expect(events.map(({ keys }) => keys?.join())).toEqual(['/k0', '/k15', '/k16', '/k17', '/k18', '/k19']);
   });
 
+  it('uses the changes before a period only to explain the changes in it', async () => {
+    const history = new MemoryHistory();
+    history.write(instance('up'));
+    for (const value of ['1', '2', '3']) history.write({ '/counter': value }, {});
+    history.write({ [FAILURE]: failure('exited', { exited: true }) });
+    const periodStart = history.revision + 1;
+    history.write(instance());
+    history.write({ '/counter': '4' }, {});
+    const reader = new TimelineReader(history, { roots: DEFAULT_ROOTS, limits: LIMITS, periodStart });
+    expect(describeAll((await reader.read(2, history.revision)).events)).toEqual([
+      `${WEB} (10.0.0.1:80) crashed: exited`,
+      'Changed /counter',
+    ]);
+  });
+
   it('reads only what the user may read, and names the rest', async () => {
     const history = new MemoryHistory();
     history.readable = ['/catalog/web/'];

@@ -149,6 +149,18 @@ describe.each(stores)('on %s', (kind, start) => {
     expect((await fixture.ctl('events --since 1m --until 1h')).stderr).toContain('is earlier than --since');
   });
 
+  it.skipIf(isEtcd)('keeps a crash whose record was written just before --since', async () => {
+    for (const line of [
+      'put /catalog/web/1 {"ip":"10.0.0.1","port":80}',
+      'put /_roster/failures/web/1 {"since":"now","address":"","agent":"a","checks":[],"exited":true}',
+    ])
+      await fixture.prepare(line);
+    const sinceMs = Date.now() + 2;
+    await expect.poll(Date.now).toBeGreaterThan(sinceMs);
+    await fixture.prepare('del /catalog/web/1');
+    expect(await listMessages(`events --since ${new Date(sinceMs).toISOString()}`)).toEqual(['web/1 crashed']);
+  });
+
   it("shows a team's viewer only its own events, and says what it may not read", async () => {
     for (const line of [
       'put /team/a 1',
