@@ -1,5 +1,5 @@
 /** Describes events in words. The console translates the same sentences. */
-import type { EventKind, TimelineEvent } from './event.ts';
+import type { EventInstance, EventKind, TimelineEvent } from './event.ts';
 
 export const EVENT_TEXTS: Readonly<Record<EventKind, string>> = {
   'instance-registered': '{instances} registered',
@@ -63,6 +63,7 @@ export const EVENT_PHRASES = {
   more: '{names} and {count} more',
   repeated: '{event}, {count} times',
   previousOwner: 'The route belonged to {service}',
+  failedInstance: 'The requests had failed on {instances}',
   unknownNode: 'an agent or application',
 } as const;
 
@@ -79,13 +80,17 @@ function formatNames(names: readonly string[], translate: Translate): string {
   return count > 0 ? translate(EVENT_PHRASES.more, { names: shown, count: String(count) }) : shown;
 }
 
-export function describeEvent(event: TimelineEvent, translate = fillIn): string {
-  const { kind, instances = [], nodes = [], keys = [], service = '', subject = '', repeats } = event;
+function formatInstances(instances: readonly EventInstance[], translate: Translate): string {
   // Proxy logs name an instance by its address, but a long list would drown in them.
   const hasRoom = instances.length <= NAMES_MAX;
   const labels = instances.map(({ name, id, address }) => `${name}/${id}${address && hasRoom ? ` (${address})` : ''}`);
+  return formatNames(labels, translate);
+}
+
+export function describeEvent(event: TimelineEvent, translate = fillIn): string {
+  const { kind, instances = [], nodes = [], keys = [], service = '', subject = '', repeats } = event;
   const text = translate(EVENT_TEXTS[kind], {
-    instances: formatNames(labels, translate),
+    instances: formatInstances(instances, translate),
     nodes: formatNames(nodes, translate) || translate(EVENT_PHRASES.unknownNode, {}),
     keys: formatNames(keys, translate),
     service,
@@ -99,9 +104,11 @@ export function describeEvent(event: TimelineEvent, translate = fillIn): string 
 
 /** Returns the line that explains the event, or ''. For a release, it names the changed keys. */
 export function describeDetail(
-  { detail, release, keys = [], subject = '', previousService }: TimelineEvent,
+  { kind, instances = [], detail, release, keys = [], subject = '', previousService }: TimelineEvent,
   translate = fillIn,
 ): string {
+  if (kind === 'finding-ended' && instances.length > 0)
+    return translate(EVENT_PHRASES.failedInstance, { instances: formatInstances(instances, translate) });
   if (previousService !== undefined) return translate(EVENT_PHRASES.previousOwner, { service: previousService });
   const names = release === undefined ? [] : keys.map((key) => key.slice(subject.length));
   return (

@@ -1,5 +1,5 @@
 /** Reads as much of the history as its limits allow, and keeps the timeline up to date. */
-import type { ByteText } from '../byte-text.ts';
+import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { splitIntoChunks } from '../nested-writes.ts';
 import { isUserChange } from '../records/authors.ts';
 import { PUBLISHED_PREFIX } from '../renderer-report.ts';
@@ -66,6 +66,8 @@ export interface Timeline {
   /** The sources that the user may not read, or only in part. */
   readonly unreadable: readonly string[];
   readonly omissions: readonly TimelineOmission[];
+  /** The service has no record at the end of the period and no change in it, and the user could have read them. */
+  readonly isUnknownService?: boolean;
 }
 
 /** Changes per request for values. Most need one value, and a release or a report can have 512 KiB. */
@@ -84,6 +86,7 @@ export class TimelineReader {
   readonly #changes = new Map<string, readonly TimelineChange[]>();
   readonly #omissions = new Map<string, TimelineOmission>();
   #isScopeRead = false;
+  #hasServiceKeys = false;
 
   constructor(store: HistoryStore, query: TimelineQuery) {
     this.#store = store;
@@ -114,7 +117,18 @@ export class TimelineReader {
         .filter(({ required }) => !required.every((range) => coversRange(this.#store.readable, range)))
         .map(({ name }) => name),
       omissions: [...this.#omissions.values()].filter(({ newest }) => newest.revision >= periodStart),
+      isUnknownService: this.#isUnknownService(changes),
     };
+  }
+
+  #isUnknownService(changes: readonly TimelineChange[]): boolean {
+    const { roots, service } = this.#query;
+    if (service === undefined || this.#hasServiceKeys) return false;
+    const prefixes = listScopePrefixes(service, roots);
+    return (
+      roots.every((root) => this.#mayRead(`${root}${encodeUtf8(service)}/`)) &&
+      !changes.some(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))
+    );
   }
 
   async #readScope(revision: number): Promise<void> {
@@ -125,6 +139,7 @@ export class TimelineReader {
       for await (const page of this.#store.list(prefix, { revision })) {
         for (const { key, value } of page) this.#scope?.learn(key, toKeyText(value));
         count += page.length;
+        this.#hasServiceKeys ||= count > 0;
         if (count >= SCOPE_KEYS_MAX) break;
       }
     }

@@ -155,7 +155,7 @@ function readFinding(change: TimelineChange): TimelineEvent[] {
   const { node, route, instance, endpoints } = finding;
   const instances = instance === undefined ? [] : [{ name: service, id: instance, address: endpoints[0] }];
   const fields = { service, subject: route, nodes: [node], instances };
-  const detail = isEnd ? instance : describeFinding(finding);
+  const detail = isEnd ? undefined : describeFinding(finding);
   return [createEvent(isEnd ? 'finding-ended' : 'finding-started', change, { ...fields, detail })];
 }
 

@@ -74,9 +74,11 @@ function createRecordSource(prefix: ByteText, isRelevant?: TimelineSource['isRel
   return { name: toKeyText(prefix), ranges, required: ranges, needsValues: true, ...(isRelevant && { isRelevant }) };
 }
 
-/** The prefixes that show where a service runs and what it reads. */
+/** The prefixes that show whether a service exists, where it runs and what it reads. */
 export const listScopePrefixes = (service: string, roots: readonly ByteText[]): ByteText[] =>
-  [...roots, READS_PREFIX, TRAFFIC_PREFIX].map((root) => `${root}${encodeUtf8(service)}/`);
+  [...roots, READS_PREFIX, TRAFFIC_PREFIX, FAILURES_PREFIX, OVERRIDES_PREFIX, MARKERS_PREFIX].map(
+    (root) => `${root}${encodeUtf8(service)}/`,
+  );
 
 export function listFleetSources(roots: readonly ByteText[], service: string | undefined): TimelineSource[] {
   const suffix = service === undefined ? '' : `${encodeUtf8(service)}/`;

@@ -19,7 +19,7 @@ import { formatShortTime } from '../../output/time.ts';
 import { wrapText } from '../../output/wrap.ts';
 import { AT_FLAG_HELP, noTimestampsError, parseTimeFlag } from '../../queries/at.ts';
 import { addSubcommand } from '../services/flags.ts';
-import { checkNames, isJson } from '../services/format.ts';
+import { checkNames, isJson, quote } from '../services/format.ts';
 import { type PrefixFlags, resolveLayoutRoots } from '../services/read-fleet.ts';
 import { formatEvent, formatMoment, toEventJson } from './format.ts';
 import { ClientHistoryStore } from './history-store.ts';
@@ -74,6 +74,7 @@ async function showEvents(context: Context, service: string | undefined, flags: 
     periodStart: period.first,
   });
   const timeline = await reader.read(period.firstRead, period.last);
+  if (service !== undefined && timeline.isUnknownService) warn(context, describeUnknownService(service));
   const limit = flags.limit ?? (flags.since === undefined ? DEFAULT_LIMIT : 0);
   const events = limit > 0 ? timeline.events.slice(-limit) : timeline.events;
   const hidden = timeline.events.length - events.length;
@@ -82,7 +83,7 @@ async function showEvents(context: Context, service: string | undefined, flags: 
     return;
   }
   printEvents(context, events);
-  if (events.length === 0 && !flags.follow)
+  if (events.length === 0 && !flags.follow && !timeline.isUnknownService)
     warn(context, `No events${service === undefined ? '' : ` of service "${service}"`} in this period.`);
   if (hidden > 0)
     warn(context, `${hidden} older ${hidden === 1 ? 'event is' : 'events are'} not shown; add --limit 0.`);
@@ -132,6 +133,10 @@ async function resolvePeriod(context: Context, store: ClientHistoryStore, flags:
     hasTimes: start !== undefined,
   };
 }
+
+const describeUnknownService = (name: string): string =>
+  `Warning: nothing is known about service ${quote(name)} in this period; check the name with "rosterctl service list", ` +
+  'or find the service of a hostname with "rosterctl route list"';
 
 const nameSource = (source: string): string => (source === '' ? "users' keys" : source);
 

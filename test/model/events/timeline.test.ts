@@ -327,6 +327,15 @@ describe('reports', () => {
     },
   );
 
+  it('says in words which instance an ended finding was about', () => {
+    const history = new MemoryHistory();
+    const key = '/_roster/traffic/web/finding/,1';
+    const finding = { node: 'lb', route: 'web.test', instance: '1', endpoints: ['10.0.0.1:80'], cause: 'connection' };
+    history.write({ [key]: JSON.stringify({ ...finding, sinceMs: 1 }) });
+    history.write({ [key]: undefined });
+    expect(describeHistory(history)[1]).toMatch(/reported on lb: The requests had failed on web\/1 \(10.0.0.1:80\)$/);
+  });
+
   it('reports the removal of a route that was unavailable and then retained', () => {
     const history = new MemoryHistory();
     for (const state of ['unavailable', 'retained']) history.write(routes('lb-1', state));
@@ -419,5 +428,6 @@ describe('the reader', () => {
     expect(all.unreadable).toContain('/catalog/');
     expect(own.unreadable).toContain('/_roster/failures/web/');
     expect(own.unreadable).not.toContain('/catalog/web/');
+    expect((await read(history, 'api')).isUnknownService).toBe(false);
   });
 });

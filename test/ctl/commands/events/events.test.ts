@@ -81,6 +81,23 @@ describe.each(stores)('on %s', (kind, start) => {
     if (!isEtcd) expect((await fixture.ctl('events')).stdout).toMatch(/Moved route a.com to next\n +by .*: first\n/);
   });
 
+  it('warns about a name that no service has, but not about a quiet or a former service', async () => {
+    for (const line of [
+      'put /catalog/quiet/1 {"ip":"10.0.0.1","port":80,"routes":["a.com"]}',
+      'put /catalog/former/1 {"ip":"10.0.0.2","port":80}',
+      'compaction 3',
+      'del /catalog/former/1',
+    ])
+      await fixture.prepare(line);
+    for (const words of ['nosuch', 'a.com', 'nosuch -w json'])
+      expect(await fixture.ctl(`events ${words}`)).toMatchObject({
+        code: 0,
+        stderr: expect.stringContaining(`Warning: nothing is known about service "${words.split(' ')[0]}"`),
+      });
+    for (const name of ['quiet', 'former'])
+      expect((await fixture.ctl(`events ${name}`)).stderr).not.toContain('Warning');
+  });
+
   it('starts at the last compaction', async () => {
     for (const line of [
       'put /a 1',
