@@ -1,4 +1,5 @@
 /** Derives `service forget` from its writes: it deletes markers and crash records, and then marks the service. */
+import { groupBy } from '../grouping.ts';
 import { isUserChange } from '../records/authors.ts';
 import { FAILURES_PREFIX, parseFailureRecord } from '../services/failure.ts';
 import { MARKERS_PREFIX } from '../services/hold-marker.ts';
@@ -23,10 +24,21 @@ interface Step {
 export const mayForget = (change: TimelineChange): boolean => readStep(change) !== undefined;
 
 /** `changes` are in order of revision. */
-export function listForgetEvents(changes: readonly TimelineChange[]): TimelineEvent[] {
+export function listForgetEvents(changes: readonly TimelineChange[], roots: readonly string[]): TimelineEvent[] {
+  const deletions = groupBy(
+    changes.filter(({ type }) => type === 'delete'),
+    ({ key }) => key,
+  );
+  // `node revoke` deletes the marker of an instance that is still registered, and then the instance.
+  const wasRegistered = ({ change }: Step): boolean =>
+    change.key.startsWith(MARKERS_PREFIX) &&
+    roots
+      .flatMap((root) => deletions.get(root + change.key.slice(MARKERS_PREFIX.length)) ?? [])
+      .some((deletion) => deletion.revision >= change.revision && areClose(deletion, change));
   const commands: Step[][] = [];
   const latest = new Map<string, Step[]>();
   for (const step of changes.flatMap((change) => readStep(change) ?? [])) {
+    if (wasRegistered(step)) continue;
     const { name, reason } = step.change.author;
     const id = JSON.stringify([step.service, name, reason]);
     const steps = latest.get(id) ?? [];

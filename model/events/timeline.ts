@@ -35,7 +35,7 @@ export function buildTimeline(history: readonly TimelineChange[], roots: readonl
     ({ kind, nodes, change }) =>
       kind !== 'node-unreachable' || !expiries.get(nodes?.[0])?.some((expiry) => areClose(expiry.change, change)),
   );
-  return [...foldRepeats(actions), ...listForgetEvents(changes), ...instances, ...reports].sort(byRevision);
+  return [...foldRepeats(actions), ...listForgetEvents(changes, roots), ...instances, ...reports].sort(byRevision);
 }
 
 /** Keeps the events that have a write at revision `first` or later. Of repeated writes, only those count. */

@@ -243,6 +243,14 @@ describe('actions', () => {
     }
   });
 
+  it('does not call an instance forgotten that is still registered when node revoke deletes its marker', () => {
+    const history = new MemoryHistory();
+    history.write({ ...instance('up'), [marker('a:web:80')]: '{}' });
+    history.write({ [marker('a:web:80')]: undefined }, WHY);
+    history.write(instance(), WHY);
+    expect(describeHistory(history).slice(1)).toEqual([`${WEB} (10.0.0.1:80) deregistered`]);
+  });
+
   it("folds an anonymous client's repeated writes, but never a user's", () => {
     const history = new MemoryHistory();
     for (let count = 0; count < 4; count++) history.write({ '/counter': String(count) }, {});
