@@ -40,10 +40,10 @@ export async function readChange(
   options: CallOptions,
 ): Promise<RolloutChange> {
   const all = [...ranges, ...canaries.map(formatCanaryKey)];
-  const stamps = await readStamps(client, all, origin.revision, options).catch(async (error: unknown) => {
+  const stamps = await readStamps(client, all, origin.revision, options, true).catch(async (error: unknown) => {
     if (!isHistoryLost(error)) throw error;
     // If the current stamps are newer than the values, another offer follows immediately.
-    const current = await readStamps(client, all, 0, options);
+    const current = await readStamps(client, all, 0, options, true);
     // Values from before a restore must not pass for the restored ones.
     const isLater = Object.values(current).some(([modRevision]) => modRevision > (known?.revision ?? -1));
     return isLater ? current : (known?.stamps ?? current);

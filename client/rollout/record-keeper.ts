@@ -150,8 +150,10 @@ export class RecordKeeper {
       : proven && this.#instance.confirmHealth()
         ? proven
         : undefined;
-    if (next !== undefined) await this.#store.putRecord(track, record, next, group, options);
-    return next !== undefined;
+    // After a restore, the values that the instance runs may only seem to be the candidate.
+    if (next === undefined || !(await this.#instance.hasCurrentInputs(options))) return false;
+    await this.#store.putRecord(track, record, next, group, options);
+    return true;
   }
 
   /** Resolves with undefined if no write is needed, and with false if the record has changed meanwhile. */

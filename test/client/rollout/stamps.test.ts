@@ -1,0 +1,30 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
+import { readChange } from '../../../client/rollout/offer.ts';
+import { areStampsCurrent } from '../../../client/rollout/stamps.ts';
+import { startEmbedded } from '../../support/embedded.ts';
+
+async function startWith(value: string) {
+  const store = await startEmbedded();
+  const client = new Client({ endpoints: [store.endpoint] });
+  onTestFinished(async () => {
+    client.close();
+    await store.stop();
+  });
+  const { revision } = (await client.put('/config/web/pool', value)).header!;
+  const { stamps } = await readChange(
+    client,
+    ['/config/web/'],
+    { revision, releases: {}, canaries: [] },
+    undefined,
+    {},
+  );
+  return { client, stamps };
+}
+
+it('does not take values for current if a restored store has reused their revision', async () => {
+  const [lost, restored] = [await startWith('tested'), await startWith('untested')];
+  expect(restored.stamps).toEqual(lost.stamps);
+  expect(await areStampsCurrent(lost.client, lost.stamps, {})).toBe(true);
+  expect(await areStampsCurrent(restored.client, lost.stamps, {})).toBe(false);
+});
