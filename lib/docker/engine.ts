@@ -79,6 +79,7 @@ export interface ContainerInspect {
     Pid?: number;
     StartedAt?: string;
     FinishedAt?: string;
+    OOMKilled?: boolean;
     /** `Log` holds the most recent HEALTHCHECK results, newest last. */
     Health?: { Status?: string; Log?: { End?: string; Output?: string }[] | null } | null;
   };
@@ -279,6 +280,17 @@ export class DockerEngine {
       else onEvent(event as EngineEvent);
     });
     return { ended: ended.finally(() => call.destroy()), close: () => call.destroy() };
+  }
+
+  /** Returns the events that the engine still remembers. Docker keeps the last 256, and none across a restart. */
+  async listEvents(
+    filters: Readonly<Record<string, readonly string[]>>,
+    untilSeconds: number,
+    signal: AbortSignal,
+  ): Promise<EngineEvent[]> {
+    const query = new URLSearchParams({ filters: JSON.stringify(filters), since: '1', until: String(untilSeconds) });
+    const { body } = await this.#call(`${this.#versionPrefix}/events?${query}`, signal, true);
+    return body.split('\n').flatMap((line) => (tryParseJson(line) as EngineEvent | undefined) ?? []);
   }
 
   async #fetchExposedPorts(image: string, signal: AbortSignal): Promise<Record<string, unknown>> {

@@ -4,7 +4,7 @@ const [SIGINT, SIGKILL, SIGTERM] = [128 + 2, 128 + 9, 128 + 15];
 
 export interface UnexplainedExit {
   readonly status: number;
-  /** Whether a request to stop would have been noticed. Otherwise, only a failure status shows a crash. */
+  /** Whether every request to stop is noticed. Otherwise, only a failure status shows a crash. */
   readonly wasObserved: boolean;
   /** An instance with routes is a server. Any other may be a job that has finished. */
   readonly hasRoutes: boolean;

@@ -120,7 +120,15 @@ function describeNode(problem: NodeProblem, unreachableSeconds: number | undefin
   const { name: host } = problem.node;
   switch (problem.kind) {
     case 'unreachable':
-      return { kind: 'node', name: host, host, reasons: [describeUnreachable(problem.node, unreachableSeconds)] };
+      return {
+        kind: 'node',
+        name: host,
+        host,
+        reasons: [
+          describeUnreachable(problem.node, unreachableSeconds),
+          shell`if its processes are gone for good, run: rosterctl node forget ${[host]}`,
+        ],
+      };
     case 'hold': {
       const { service: name, since, instances } = problem.hold;
       return { kind: 'hold', name, host, since, reasons: [`holding expired instances: ${formatNameList(instances)}`] };

@@ -4,10 +4,11 @@
  */
 
 import { Backoff, sleep } from '../../../lib/async/wait.ts';
-import { type ContainerInspect, EngineError } from '../../../lib/docker/engine.ts';
+import { type ContainerInspect, EngineError, type EngineEvent } from '../../../lib/docker/engine.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ServiceState } from '../../../model/services/instance.ts';
 import type { AgentService } from '../../service/service.ts';
+import { findUnrequestedStatus } from './past-exit.ts';
 import { findNetworkPeer, isSwarmTask } from './ports.ts';
 import type { RunHistory } from './run-history.ts';
 import { deriveContainerState, getContainerName } from './services.ts';
@@ -56,6 +57,8 @@ export interface ContainerDeps {
   services: (container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined) => AgentService[];
   publish: (services: readonly AgentService[]) => void;
   history: RunHistory;
+  /** The container's events from before the current connection to the engine. Never rejects. */
+  listPastEvents: () => Promise<EngineEvent[]>;
   /** Podman does not say when it sends a stop signal. */
   reportsSignals: () => boolean;
   log: Logger;
@@ -86,6 +89,9 @@ export function parseUnixNanos(time: string | undefined): bigint {
   if (Number.isNaN(seconds)) return 0n;
   return BigInt(seconds) * 1_000_000n + BigInt((match[2] ?? '').padEnd(9, '0'));
 }
+
+const isAlive = (container: ContainerInspect | undefined): boolean =>
+  container !== undefined && deriveContainerState(container) !== undefined;
 
 const toUnixMs = (time: string | undefined): number => Math.max(0, Number(parseUnixNanos(time) / 1_000_000n));
 
@@ -177,6 +183,7 @@ export class TrackedContainer {
         // The peer may be configured by name, but events contain ids.
         this.peerId = peer?.Id ?? this.peerId;
         if (!signal.aborted) this.#applyInspection(container, peer);
+        if (!signal.aborted && !isAlive(container)) await this.#noteExit(container);
       } catch (error) {
         if (!(error instanceof EngineError)) throw error;
         if (signal.aborted) break;
@@ -205,12 +212,7 @@ export class TrackedContainer {
       this.#logStateChange(getContainerName(container), state);
       this.#publish(this.#deps.services(container, state, peer));
       this.#noteRun(container);
-      return;
-    }
-    const status = this.#stop === undefined ? (container?.State.ExitCode ?? this.#exitCode) : undefined;
-    this.#deps.history.onExit(this.id, status, this.isObserved, toUnixMs(container?.State.FinishedAt) || Date.now());
-    if (container === undefined) this.#deps.history.onDismissed(this.id, 'remove');
-    if (container !== undefined && this.#holdCrashed(container)) {
+    } else if (container !== undefined && this.#holdCrashed(container)) {
       this.#scheduleRefresh(this.#heldUntilMs - Date.now());
     } else {
       this.#heldUntilMs = 0;
@@ -219,10 +221,23 @@ export class TrackedContainer {
     }
   }
 
+  async #noteExit(container: ContainerInspect | undefined): Promise<void> {
+    const { history, listPastEvents, reportsSignals, signal } = this.#deps;
+    const isMissed = !this.isObserved && history.wasRunning(this.id);
+    const status = isMissed
+      ? findUnrequestedStatus(await listPastEvents(), container)
+      : (container?.State.ExitCode ?? this.#exitCode);
+    if (signal.aborted) return;
+    const atMs = toUnixMs(container?.State.FinishedAt) || Date.now();
+    history.onExit(this.id, this.#stop === undefined ? status : undefined, reportsSignals(), atMs);
+    if (container === undefined) history.onDismissed(this.id, 'remove');
+  }
+
   /** Swarm replaces a task by itself, and usually on another node. */
   #noteRun(container: ContainerInspect): void {
     const services = isSwarmTask(container) ? [] : this.#publishedServices;
-    this.isObserved = this.#deps.reportsSignals();
+    this.isObserved = true;
+    this.#exitCode = undefined;
     this.#deps.history.onRunning(this.id, {
       name: getContainerName(container),
       startedMs: toUnixMs(container.State.StartedAt),

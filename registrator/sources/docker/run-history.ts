@@ -19,6 +19,8 @@ export interface RunStorage {
   save(runs: ReadonlyMap<string, ContainerRun>): void;
 }
 
+const isSameService = (a: ContainerRun, b: ContainerRun): boolean => a.services[0]?.name === b.services[0]?.name;
+
 export class RunHistory {
   readonly #note: (service: LifeSubject, event: LifeEvent) => void;
   readonly #storage: RunStorage | undefined;
@@ -35,6 +37,10 @@ export class RunHistory {
     return this.#runs.keys();
   }
 
+  wasRunning(id: string): boolean {
+    return this.#runs.has(id) && !this.#runs.get(id)?.hasCrashed;
+  }
+
   onRunning(id: string, run: ContainerRun): void {
     // The engine may report a container's addresses only after its start.
     if (run.services.length === 0 || run.startedMs === this.#runs.get(id)?.startedMs) return;
@@ -47,6 +53,9 @@ export class RunHistory {
     const run = this.#runs.get(id);
     if (run === undefined || run.hasCrashed) return;
     if (status === undefined || !isCrash({ status, wasObserved, hasRoutes: run.hasRoutes }))
+      return this.#update(id, undefined);
+    // An exit that is noticed late may have been made up for already.
+    if (this.#runs.values().some((other) => other.startedMs > atMs && isSameService(other, run)))
       return this.#update(id, undefined);
     this.#update(id, { ...run, hasCrashed: true });
     this.#report(run, { kind: 'crashed', atMs, subject: `container ${run.name}`, reason: describeCrash(status) });

@@ -26,6 +26,7 @@ import { type ContainerEvaluator, evaluateInProject, nameRunningProjects, type R
 import { parseSignal, STOP_DRAIN_TIMEOUT_MS, TrackedContainer } from './container.ts';
 import { DroppedVariableLogger } from './dropped-variables.ts';
 import { IgnoredRoutes } from './ignored-routes.ts';
+import { PAST_EVENTS, readExitCode } from './past-exit.ts';
 import { isSwarmTask } from './ports.ts';
 import { findIdleNames, findMergedProjects, type NamedProject, ProjectNames } from './project-names.ts';
 import { RunHistory, type RunStorage } from './run-history.ts';
@@ -131,6 +132,8 @@ export class DockerSource implements Source {
   #hasListed = false;
   #isAgentIsolated = false;
   #lastError = '';
+  /** When the current connection began, on the engine's clock. */
+  #connectedSeconds = 0;
 
   constructor(options: DockerSourceOptions, log: Logger) {
     this.#options = options;
@@ -194,6 +197,7 @@ export class DockerSource implements Source {
     try {
       // The engine responds to an event request before the subscription is active; `since` covers the time in between.
       const sinceSeconds = await this.#engine.ping(signal);
+      this.#connectedSeconds = sinceSeconds ?? Math.floor(Date.now() / 1_000);
       const stream = await this.#engine.events(EVENT_FILTERS, sinceSeconds, (event) => this.#onEvent(event), signal);
       const ended = stream.ended.finally(() => session.abort());
       await this.#resync(signal, 'all');
@@ -319,8 +323,7 @@ export class DockerSource implements Source {
       // Podman does not report the signal.
       const signal = action === 'kill' ? parseSignal(attributes.signal ?? '') : 0;
       if (signal !== 0) this.#track(id).recordSignal(signal, readEventTime(event));
-      const exitCode = attributes.exitCode ?? attributes.containerExitCode;
-      if (action === 'die') this.#containers.get(id)?.recordExit(exitCode === undefined ? exitCode : Number(exitCode));
+      if (action === 'die') this.#containers.get(id)?.recordExit(readExitCode(event));
       if (action === 'stop') this.#containers.get(id)?.recordStop();
     } else if (type !== 'network') return;
     // Address selection depends on the first listing, which inspects every tracked container anyway.
@@ -337,6 +340,7 @@ export class DockerSource implements Source {
         services: (found, state, peer) => this.#deriveServices(found, state, peer),
         publish: (services) => this.#sink?.set(`docker:${id}`, services),
         history: this.#history,
+        listPastEvents: () => this.#listPastEvents(id),
         reportsSignals: () => !this.#engine.isPodman,
         log: this.#log,
         signal: this.#stopController.signal,
@@ -346,6 +350,16 @@ export class DockerSource implements Source {
       this.#containers.set(id, container);
     }
     return container;
+  }
+
+  async #listPastEvents(id: string): Promise<EngineEvent[]> {
+    const filters = { type: ['container'], container: [id], event: PAST_EVENTS };
+    try {
+      return await this.#engine.listEvents(filters, this.#connectedSeconds + 1, this.#stopController.signal);
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error;
+      return [];
+    }
   }
 
   #createEvaluator(

@@ -172,10 +172,14 @@ describe('under Docker', () => {
   });
 
   it('notices a crash and a removal that happened while the agent was down', async () => {
-    for (const id of ['a', 'b']) await start(id);
+    for (const id of ['forgotten', 'stopped', 'a']) await start(id);
     await agent.close();
+    // A stop can end with any status, so only the engine's events tell it from a crash.
+    engine.die('forgotten', 1);
+    engine.history.length = 0;
+    engine.emit('stopped', 'kill', { signal: '15' });
+    engine.die('stopped', 137);
     engine.die('a', 137);
-    engine.die('b', 143);
     await openAgent();
     await expect.poll(listFailing).toEqual(crashOf('a'));
     await agent.close();

@@ -9,6 +9,8 @@ import type { ContainerInspect, EngineEvent } from '../../../../lib/docker/engin
 export class FakeEngine {
   readonly containers = new Map<string, ContainerInspect>();
   readonly requests: string[] = [];
+  /** The events that can be replayed. */
+  readonly history: EngineEvent[] = [];
   /** Swarm manager responses by path. Undefined if the node is not a manager. */
   swarm: Record<'/services' | '/tasks' | '/networks', object[]> | undefined;
   /** Whether to behave like Podman, whose container list omits health status and stopping containers. */
@@ -123,6 +125,7 @@ export class FakeEngine {
   }
 
   send(event: EngineEvent): void {
+    this.history.push(event);
     if (this.dropsEvents) return;
     // Send the line in two parts, because real lines may arrive in several chunks.
     const line = `${JSON.stringify(event)}\n`;
@@ -150,7 +153,13 @@ export class FakeEngine {
       return;
     }
     const path = url.replace(/^\/v1\.41/, '').replace(/\?.*/, '');
-    if (path === '/events') {
+    const query = new URLSearchParams(url.split('?')[1]);
+    if (path === '/events' && query.has('until')) {
+      const events = this.history.filter(({ Actor }) =>
+        JSON.parse(query.get('filters')!).container.includes(Actor?.ID),
+      );
+      response.end(events.map((event) => `${JSON.stringify(event)}\n`).join(''));
+    } else if (path === '/events') {
       response.writeHead(200, { 'content-type': 'application/json' }).flushHeaders();
       this.#streams.add(response);
       response.on('close', () => this.#streams.delete(response));
