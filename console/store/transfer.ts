@@ -1,4 +1,7 @@
 /** Snapshot download, and prefix import and export. */
+import { DRAINS_PREFIX } from '../../model/services/drain-record.ts';
+import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
+import { TRAFFIC_PREFIX } from '../../model/traffic/prefix.ts';
 import { type Bytes, toUint8 } from './bytes.ts';
 import { formatExportFile, parseExportFile } from './export-file.ts';
 import { readAll } from './keys.ts';
@@ -7,15 +10,18 @@ import type { ReviewedEdit } from './reviewed-edit.ts';
 import { ResponseError, send } from './session.ts';
 
 const READ_PAGE_SIZE = 500;
+/** An import of these could drain the last serving instance, or give a route back to a former owner. */
+const FLEET_STATE = [OVERRIDES_PREFIX, DRAINS_PREFIX, TRAFFIC_PREFIX];
 
-/** Exports all keys under the prefix at a single revision. Skips and counts the keys with a lease, which an import would make permanent. */
+/** Exports all keys under the prefix at a single revision. Skips and counts the keys that describe the running fleet. */
 export async function exportPrefix(
   prefix: Bytes,
   onRead: (keys: number) => void,
-): Promise<{ text: string; leased: number }> {
+): Promise<{ text: string; skipped: number }> {
   const { pairs } = await readAll(prefix, READ_PAGE_SIZE, { onRead });
-  const permanent = pairs.filter(({ lease }) => lease === '0');
-  return { text: formatExportFile(prefix, permanent), leased: pairs.length - permanent.length };
+  const excluded = FLEET_STATE.filter((each) => !prefix.startsWith(each));
+  const permanent = pairs.filter(({ key, lease }) => lease === '0' && !excluded.some((each) => key.startsWith(each)));
+  return { text: formatExportFile(prefix, permanent), skipped: pairs.length - permanent.length };
 }
 
 /** The changes that an import would make. */

@@ -388,10 +388,11 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
 
     it('through an export', async () => {
       await putLeased('/leased/exported', '106');
+      await put('/_roster/overrides/web/exported', '{"state":"draining"}');
       await open('tools');
       const [download] = await Promise.all([page.waitForEvent('download'), button('Export').click()]);
-      await page.getByText('Keys with a lease, such as registrations, were skipped').waitFor();
-      expect(await readFile(await download.path(), 'utf8')).not.toContain('/leased/exported');
+      await page.getByText('Keys with a lease, drains and route owners were skipped').waitFor();
+      expect(await readFile(await download.path(), 'utf8')).not.toContain('/exported');
     });
 
     it('through a draft that outlives the lease', async () => {

@@ -8,6 +8,7 @@ import { Icon } from '../../components/icon.tsx';
 import { IncrementalList } from '../../components/incremental-list.tsx';
 import { Ticks } from '../../components/ticks.tsx';
 import { PhraseText } from '../../fleet/problem-banner.tsx';
+import { isStale } from '../../fleet/problem-summary.ts';
 import { countTicks, services } from '../../fleet/services.ts';
 import { buildHref, route } from '../../routing/route.ts';
 import { escapeInvisible, fromText } from '../../store/bytes.ts';
@@ -65,7 +66,7 @@ function GroupedServices({ all, selected }: ListProps): JSX.Element {
       />
       <Group title={t('Healthy, with differences')} entries={unlike.filter(isHealthy)} {...{ all, selected }} />
       <CompactGroup
-        title={t('Healthy')}
+        title={isStale.value ? t('Last seen healthy') : t('Healthy')}
         alike={alike.filter((service) => !hasUnchecked(service))}
         selected={selected}
       />

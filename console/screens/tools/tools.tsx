@@ -46,15 +46,15 @@ function Export(): JSX.Element {
     event.preventDefault();
     const prefix = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string;
     work.run(async (report) => {
-      const { text, leased } = await exportPrefix(fromText(prefix), (n) =>
+      const { text, skipped } = await exportPrefix(fromText(prefix), (n) =>
         report(pluralize(n, '{n} key read', '{n} keys read')),
       );
       const file = new Blob([text], { type: 'application/json' });
       downloadFile(file, `keys${prefix.replace(/[^\w.-]+/g, '-').replace(/-$/, '')}.json`);
       const size = formatSize(file.size);
-      return leased === 0
+      return skipped === 0
         ? t('Downloaded {size}', { size })
-        : t('Downloaded {size}. Keys with a lease, such as registrations, were skipped: {n}.', { size, n: leased });
+        : t('Downloaded {size}. Keys with a lease, drains and route owners were skipped: {n}.', { size, n: skipped });
     });
   };
   return (

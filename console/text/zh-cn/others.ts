@@ -58,8 +58,8 @@ export const others: Readonly<Record<string, string>> = {
   Export: '导出',
   'Download the permanent keys under a prefix at a single revision, in the rosterctl export format.':
     '以 rosterctl export 格式下载某个前缀下同一修订版本的所有永久键。',
-  'Downloaded {size}. Keys with a lease, such as registrations, were skipped: {n}.':
-    '已下载 {size}。已跳过带租约的键（例如注册信息）：{n} 个。',
+  'Downloaded {size}. Keys with a lease, drains and route owners were skipped: {n}.':
+    '已下载 {size}。已跳过带租约的键、排空记录和路由归属：{n} 个。',
   Import: '导入',
   'Import keys from a JSON file. You can review the changes before they are applied.':
     '从 JSON 文件导入键。应用前可以检查变更。',

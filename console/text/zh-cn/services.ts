@@ -26,6 +26,7 @@ export const services: Readonly<Record<string, string>> = {
   '*Down since {time}*': '*自 {time} 起不可用*',
   '*{n} of {all} unhealthy*': '*{n}/{all} 不健康*',
   '*{n} of {all} unhealthy* since {time}': '自 {time} 起 *{n}/{all} 不健康*',
+  'Last seen healthy': '上次所见为健康',
   Crashed: '已崩溃',
   '{n} of {all} in maintenance': '{n}/{all} 维护中',
   '{n} of {all} drained': '{n}/{all} 已排空',
