@@ -52,13 +52,13 @@ export class RunHistory {
   onExit(id: string, status: number | undefined, wasObserved: boolean, atMs: number): void {
     const run = this.#runs.get(id);
     if (run === undefined || run.hasCrashed) return;
-    if (status === undefined || !isCrash({ status, wasObserved, hasRoutes: run.hasRoutes }))
-      return this.#update(id, undefined);
-    // An exit that is noticed late may have been made up for already.
-    if (this.#runs.values().some((other) => other.startedMs > atMs && isSameService(other, run)))
-      return this.#update(id, undefined);
-    this.#update(id, { ...run, hasCrashed: true });
-    this.#report(run, { kind: 'crashed', atMs, subject: `container ${run.name}`, reason: describeCrash(status) });
+    // Another container may have taken the place of one whose exit is noticed late.
+    const isReplaced = this.#runs.values().some((other) => other.startedMs > atMs && isSameService(other, run));
+    const hasCrashed =
+      status !== undefined && !isReplaced && isCrash({ status, wasObserved, hasRoutes: run.hasRoutes });
+    this.#update(id, hasCrashed ? { ...run, hasCrashed } : undefined);
+    if (hasCrashed)
+      this.#report(run, { kind: 'crashed', atMs, subject: `container ${run.name}`, reason: describeCrash(status) });
   }
 
   /** Called after `docker stop` and `docker rm`. */
