@@ -391,7 +391,7 @@ describe.skipIf(chromiumPath === undefined)('the Keys screen', () => {
       await put('/_roster/overrides/web/exported', '{"state":"draining"}');
       await open('tools');
       const [download] = await Promise.all([page.waitForEvent('download'), button('Export').click()]);
-      await page.getByText('Keys with a lease, drains and route owners were skipped').waitFor();
+      await page.getByText('Skipped leased keys, drains and route owners').waitFor();
       expect(await readFile(await download.path(), 'utf8')).not.toContain('/exported');
     });
 

@@ -54,7 +54,7 @@ function Export(): JSX.Element {
       const size = formatSize(file.size);
       return skipped === 0
         ? t('Downloaded {size}', { size })
-        : t('Downloaded {size}. Keys with a lease, drains and route owners were skipped: {n}.', { size, n: skipped });
+        : t('Downloaded {size}. Skipped leased keys, drains and route owners ({n}).', { size, n: skipped });
     });
   };
   return (

@@ -58,7 +58,7 @@ export const others: Readonly<Record<string, string>> = {
   Export: '导出',
   'Download the permanent keys under a prefix at a single revision, in the rosterctl export format.':
     '以 rosterctl export 格式下载某个前缀下同一修订版本的所有永久键。',
-  'Downloaded {size}. Keys with a lease, drains and route owners were skipped: {n}.':
+  'Downloaded {size}. Skipped leased keys, drains and route owners ({n}).':
     '已下载 {size}。已跳过带租约的键、排空记录和路由归属：{n} 个。',
   Import: '导入',
   'Import keys from a JSON file. You can review the changes before they are applied.':

@@ -19,8 +19,6 @@ export interface RunStorage {
   save(runs: ReadonlyMap<string, ContainerRun>): void;
 }
 
-const isSameService = (a: ContainerRun, b: ContainerRun): boolean => a.services[0]?.name === b.services[0]?.name;
-
 export class RunHistory {
   readonly #note: (service: LifeSubject, event: LifeEvent) => void;
   readonly #storage: RunStorage | undefined;
@@ -52,10 +50,7 @@ export class RunHistory {
   onExit(id: string, status: number | undefined, wasObserved: boolean, atMs: number): void {
     const run = this.#runs.get(id);
     if (run === undefined || run.hasCrashed) return;
-    // Another container may have taken the place of one whose exit is noticed late.
-    const isReplaced = this.#runs.values().some((other) => other.startedMs > atMs && isSameService(other, run));
-    const hasCrashed =
-      status !== undefined && !isReplaced && isCrash({ status, wasObserved, hasRoutes: run.hasRoutes });
+    const hasCrashed = status !== undefined && isCrash({ status, wasObserved, hasRoutes: run.hasRoutes });
     this.#update(id, hasCrashed ? { ...run, hasCrashed } : undefined);
     if (hasCrashed)
       this.#report(run, { kind: 'crashed', atMs, subject: `container ${run.name}`, reason: describeCrash(status) });

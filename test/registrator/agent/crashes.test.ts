@@ -180,6 +180,8 @@ describe('under Docker', () => {
     engine.emit('stopped', 'kill', { signal: '15' });
     engine.die('stopped', 137);
     engine.die('a', 137);
+    // The restart of another instance does not make up for the crash.
+    engine.start('stopped');
     await openAgent();
     await expect.poll(listFailing).toEqual(crashOf('a'));
     await agent.close();
