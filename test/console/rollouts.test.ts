@@ -354,11 +354,12 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
     const dialog = page.getByRole('dialog');
     const warning = dialog.getByText('No healthy instance of shop will remain in use.');
     await page.getByRole('row', { name: 'app-1' }).getByRole('button', { name: 'Drain…' }).click();
-    await dialog.getByLabel('Reason').waitFor();
+    const confirm = dialog.getByRole('button', { name: 'Drain', exact: true });
+    await expect.poll(() => confirm.isEnabled()).toBe(true);
     expect(await warning.count()).toBe(0);
     await client.put('/_roster/overrides/shop/app-2:shop:80', '{"state":"draining"}');
+    await confirm.click();
     await warning.waitFor();
-    const confirm = dialog.getByRole('button', { name: 'Drain', exact: true });
     expect(await confirm.isDisabled()).toBe(true);
     await dialog.getByLabel('Type shop to confirm').fill('shop');
     await confirm.click();
@@ -369,7 +370,7 @@ describe.skipIf(chromiumPath === undefined)('the console', () => {
   it('shows that a node is drained', async () => {
     await client.put('/_roster/overrides/node:app-1', '{"state":"draining"}');
     await page.goto(url('nodes'));
-    await page.getByRole('row', { name: /app-1 .*Drained until you run rosterctl node resume app-1/ }).waitFor();
+    await page.getByRole('row', { name: /app-1 .*Drained.*until you resume the node/ }).waitFor();
   });
 
   it('leads to a canary that failing requests have halted, counts only the canaries, and warns before a resume', async () => {

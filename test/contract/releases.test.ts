@@ -399,9 +399,8 @@ describe('release records', () => {
     rosterctl: async () => expect(await ctl('config', 'publish', PREFIX, '-m', 'repair')).toMatchObject({ code: 0 }),
     'the console': async () => {
       const { reader } = await importModule('releases/reader');
-      await (await importModule('releases/publish')).publishEdits(
+      await (await importModule('releases/publish')).publishCurrentValues(
         await reader.readConfiguration(PREFIX),
-        new Map(),
         'repair',
       );
     },

@@ -146,9 +146,9 @@ export async function readSources(context: Context, scope: FleetReadScope): Prom
         ({ revision } = page);
         for (const pair of page.kvs) {
           const record = parseStoredRecord(pair, roots);
-          if (record === undefined) continue;
-          if (isUnreadable(record)) warnInvalidRecord(context, pair.key);
-          records.push(record);
+          if (record ? isUnreadable(record) : pair.key.startsWith(FAILURES_PREFIX))
+            warnInvalidRecord(context, pair.key);
+          if (record !== undefined) records.push(record);
         }
       }
       prefixes.push(prefix);

@@ -165,7 +165,8 @@ describe('a renderer whose released prefix is deleted', () => {
       const operations = [...(request.success ?? []), ...(request.failure ?? [])];
       if (!operations.some((each) => each.request_range?.key?.startsWith(CONFIGURATIONS_PREFIX)))
         return txn(request, options);
-      denials++;
+      // The reader of canaries reads the same records, and may still be starting.
+      if (new Error('caller').stack?.includes('deletion-lookup')) denials++;
       throw otherError(GrpcStatus.PERMISSION_DENIED, 'permission denied');
     });
     onTestFinished(() => spy.mockRestore());
@@ -173,6 +174,7 @@ describe('a renderer whose released prefix is deleted', () => {
     const { warnings } = start('--watch');
     await expectFile('1 2 | set');
     const atStartup = denials;
+    expect(atStartup).toBeGreaterThan(0);
     await deleteKeys();
     await expectFile('| set');
     expect({ denials, warnings }).toEqual({ denials: atStartup, warnings: [] });
