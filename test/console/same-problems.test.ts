@@ -40,7 +40,10 @@ function buildInstance(name: string, node: string, route: string, fate: Fate): K
     buildInstanceKeys(name, node, { state, routes: [route] });
   const fail = (exited?: true) => ({
     [`/_roster/failures/${name}/${id}`]: JSON.stringify({
-      ...{ since: SINCE, address: '10.0.0.1:80', agent: node, exited },
+      since: SINCE,
+      address: '10.0.0.1:80',
+      agent: node,
+      exited,
       checks: [{ check: 'tcp', since: SINCE, output: 'no' }],
     }),
   });

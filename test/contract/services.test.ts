@@ -2,6 +2,7 @@
 import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
+import { DRAIN_EDIT } from '../../model/services/override-plan.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
 import { TestProcess } from '../e2e/discovery/harness.ts';
 import { AdsClient, ENDPOINTS_TYPE_URL, formatEndpointsByService } from '../registrator/serve/xds/ads.ts';
@@ -131,11 +132,11 @@ const OVERRIDES: readonly OverrideCase[] = [
 
 /** Loads a console module. Types for browser modules are not available to the tests. */
 const importModule = (directory: string, name: string) => import(`../../console/${directory}/${name}.ts`);
-const [fleet, records, overrides, steps] = await Promise.all([
+const [fleet, records, overrides, drains] = await Promise.all([
   importModule('fleet', 'services'),
   importModule('fleet', 'records'),
   importModule('store', 'overrides'),
-  importModule('store', 'override-steps'),
+  importModule('fleet', 'drain-review'),
 ]);
 /** The console shows no services until all of these are ready. */
 const mirrors = [fleet.mirror, overrides.mirror, records.failures, records.markers, records.nodeRecords];
@@ -303,7 +304,7 @@ describe('overrides', () => {
   });
 
   it.for([
-    ['drain', { state: 'draining' }, { state: 'draining', weight: 1 }],
+    ['drain', DRAIN_EDIT, { state: 'draining', weight: 1 }],
     ['weigh', { weight: 3 }, { state: 'up', weight: 3 }],
   ] as const)(
     'can be replaced from the console when the stored override is invalid (%s)',
@@ -311,9 +312,10 @@ describe('overrides', () => {
       const fullName = `${name}/json:${name}:80`;
       await client.put(OVERRIDES_PREFIX + fullName, '{"state":"maintenance","reason":"disk swap"}');
       await register(name);
-      await readConsole(fullName);
-      const { key, value } = steps.planOverride(fullName, change);
-      await client.put(key, value);
+      const target = await vi.waitUntil(() => readConsole(fullName), { timeout: 60_000 });
+      const snapshot = { entries: overrides.mirror.pairs.value, revision: 0 };
+      for (const { key, value } of drains.planDrain(snapshot, [target], change, false).writes)
+        await client.put(key, value);
       await expect.poll(() => readPublished(name)).toEqual(result);
     },
   );
