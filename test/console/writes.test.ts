@@ -85,8 +85,11 @@ describe.skipIf(chromiumPath === undefined)('writes from the console', () => {
     await openKey('/app/large');
     await type('first ');
     await client.put('/app/large', `theirs\n${'line\n'.repeat(11_000)}`);
+    await button('Merge').hover();
+    // The click comes before the editor has reported these keys.
     await page.keyboard.type('second');
-    await button('Merge').click();
+    await page.mouse.down();
+    await page.mouse.up();
     await button('Save').click();
     await expect
       .poll(async () => (await client.get('/app/large'))?.replaceAll('line\n', ''))

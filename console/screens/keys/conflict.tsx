@@ -28,7 +28,12 @@ export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Elem
   const merged = common === format ? mergeThreeWay(base, mine, theirs) : undefined;
   // Saving over a deletion restores the version that the draft was based on.
   const lease = pair === undefined && (draft.lease ?? '0') === '0' ? draft.base?.lease : draft.lease;
-  const resolve = (text: string) => open.setDraft({ ...draft, text, format, base: pair, lease, sent: undefined });
+  // A press defers rendering, so `draft` may lack the last keystrokes.
+  const resolve = (combine: (text: string) => string | undefined): void => {
+    const latest = open.draft.value ?? draft;
+    const text = combine(latest.text);
+    if (text !== undefined) open.setDraft({ ...latest, text, format, base: pair, lease, sent: undefined });
+  };
   return (
     <section class="before conflict" aria-label={t('Conflict')}>
       <div class="wrong" role="alert">
@@ -63,11 +68,15 @@ export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Elem
           <button type="button" class="btn" onClick={() => open.setDraft(undefined)}>
             {t('Use theirs')}
           </button>
-          <button type="button" class={merged === undefined ? 'btn main' : 'btn'} onClick={() => resolve(draft.text)}>
+          <button
+            type="button"
+            class={merged === undefined ? 'btn main' : 'btn'}
+            onClick={() => resolve((text) => text)}
+          >
             {t('Keep mine')}
           </button>
           {merged === undefined ? null : (
-            <button type="button" class="btn main" onClick={() => resolve(merged)}>
+            <button type="button" class="btn main" onClick={() => resolve((text) => mergeThreeWay(base, text, theirs))}>
               {t('Merge')}
             </button>
           )}
