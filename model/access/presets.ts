@@ -13,7 +13,7 @@ import { DEFAULT_PREFIXES } from '../services/layout.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { READS_PREFIX } from '../services/reads.ts';
 import { NAME_KEY } from '../store-name.ts';
-import { TRAFFIC_PREFIX } from '../traffic/prefix.ts';
+import { ANALYSES_PREFIX, TRAFFIC_PREFIX } from '../traffic/prefix.ts';
 
 export const PRESETS = ['agent', 'renderer', 'load-balancer', 'application', 'publisher', 'viewer', 'backup'] as const;
 export type Preset = (typeof PRESETS)[number];
@@ -88,6 +88,7 @@ export const RULES: readonly Rule[] = [
     read: ['agent', 'publisher', 'viewer'],
     readwrite: ['load-balancer'],
   },
+  { prefixes: [ANALYSES_PREFIX], scopedBy: 'service', read: ['viewer'], readwrite: ['agent'] },
   { prefixes: [BACKUPS_PREFIX], readwrite: ['backup'] },
   { prefixes: [''], read: ['backup'] },
 ];

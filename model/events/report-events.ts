@@ -6,6 +6,8 @@ import { NODES_PREFIX, parseNodeKey, parseNodeRecord } from '../fleet/node-recor
 import { isRouteProblem, ROUTE_STATE_LABELS, type RouteState } from '../fleet/route-status.ts';
 import { InvalidRecord } from '../invalid-record.ts';
 import { PUBLISHED_PREFIX, parsePublishedTemplate, parsePublisherNode } from '../renderer-report.ts';
+import { parseVerdict, VERDICT_OUTCOMES } from '../traffic/analysis-records.ts';
+import { describeVerdict } from '../traffic/analysis-text.ts';
 import { describeFinding } from '../traffic/finding-text.ts';
 import { parseTrafficRecord, type RouteVerdict } from '../traffic/records.ts';
 import {
@@ -44,6 +46,7 @@ export function listReportEvents(changes: readonly TimelineChange[]): TimelineEv
   const events = changes.flatMap((change) => [
     ...compareReports(change, conditions),
     ...readFinding(change),
+    ...readVerdict(change),
     ...readCertificate(change),
     ...readNode(change, lostProcesses),
   ]);
@@ -157,6 +160,13 @@ function readFinding(change: TimelineChange): TimelineEvent[] {
   const fields = { service, subject: route, nodes: [node], instances };
   const detail = isEnd ? undefined : describeFinding(finding);
   return [createEvent(isEnd ? 'finding-ended' : 'finding-started', change, { ...fields, detail })];
+}
+
+function readVerdict(change: TimelineChange): TimelineEvent[] {
+  const verdict = parseVerdict(toKeyText(change.key), change.after ?? '');
+  if (verdict === undefined) return [];
+  const { service, reason } = verdict;
+  return [createEvent(`analysis-${VERDICT_OUTCOMES[reason]}`, change, { service, detail: describeVerdict(verdict) })];
 }
 
 export function isCertificateKey(key: string): boolean {

@@ -12,7 +12,8 @@ import { MARKERS_PREFIX } from '../services/hold-marker.ts';
 import { NODE_DRAINS_PREFIX } from '../services/node-drain.ts';
 import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { READS_PREFIX } from '../services/reads.ts';
-import { TRAFFIC_PREFIX } from '../traffic/prefix.ts';
+import { isAnalysisUpdate } from '../traffic/analysis-records.ts';
+import { ANALYSES_PREFIX, TRAFFIC_PREFIX } from '../traffic/prefix.ts';
 import { type TimelineChange, toKeyText } from './event.ts';
 import { mayForget } from './forget-events.ts';
 import { parseReleaseKey } from './release-events.ts';
@@ -82,11 +83,13 @@ export const listScopePrefixes = (service: string, roots: readonly ByteText[]): 
 
 export function listFleetSources(roots: readonly ByteText[], service: string | undefined): TimelineSource[] {
   const suffix = service === undefined ? '' : `${encodeUtf8(service)}/`;
-  const perService = [...roots, FAILURES_PREFIX, OVERRIDES_PREFIX, DRAINS_PREFIX, TRAFFIC_PREFIX];
+  const perService = [...roots, FAILURES_PREFIX, OVERRIDES_PREFIX, DRAINS_PREFIX];
+  const traffic = [TRAFFIC_PREFIX, ...(service === undefined ? [] : [ANALYSES_PREFIX])];
   const others = [PUBLISHED_PREFIX, ...(service === undefined ? [] : [NODE_DRAINS_PREFIX, READS_PREFIX + suffix])];
   return [
     ...[...perService.map((root) => root + suffix), ...others].map((prefix) => createRecordSource(prefix)),
-    // The traffic prefix of the whole fleet already contains the owners.
+    // The traffic prefix of the whole fleet already contains the analyses and the owners.
+    ...traffic.map((root) => createRecordSource(root + suffix, ({ key }) => !isAnalysisUpdate(key))),
     ...(service === undefined ? [] : [createRecordSource(OWNERS_PREFIX, ({ author }) => !author.automated)]),
     { ...createRecordSource(MARKERS_PREFIX + suffix, mayForget), needsValues: false },
     createRecordSource(NODES_PREFIX, ({ created, type }) => created || type === 'delete'),

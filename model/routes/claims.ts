@@ -3,6 +3,7 @@ import { compareCodeUnits, groupBy } from '../grouping.ts';
 import type { RoutePolicy, TakenAddress } from '../routing-report.ts';
 import { isUsable } from '../services/catalog.ts';
 import type { Instance } from '../services/instance.ts';
+import type { AnalysisRecord } from '../traffic/analysis-records.ts';
 import { mergeOptions, NO_OPTIONS } from './options.ts';
 import { findAddressRejection, findRouteRejection } from './policy.ts';
 import { formatRoute, formatRouteKey, formatVariant, parseDeclaredRoutes, type Route, toPlaceholder } from './route.ts';
@@ -14,6 +15,7 @@ export interface RoutedInstance
   extends Pick<Instance, 'id' | 'ip' | 'port' | 'protocol' | 'state' | 'weight' | 'routes'> {
   /** The revision that created the instance's key. */
   readonly created: number;
+  readonly modified?: number;
   readonly held?: boolean | undefined;
 }
 
@@ -25,6 +27,8 @@ export interface Claim {
   readonly instances: readonly RoutedInstance[];
   /** The subset that receives traffic. */
   readonly usable: readonly RoutedInstance[];
+  /** Set by a renderer while the service is being analyzed. */
+  readonly analysis?: AnalysisRecord;
 }
 
 /** A declaration that is not served, or not in full. */

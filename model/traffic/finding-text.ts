@@ -8,12 +8,12 @@ const CAUSES: Readonly<Record<FailureKind, string>> = {
   response: 'dropped or timed-out responses',
 };
 
-function formatShare(tally: Tally): string {
+export function formatShare(tally: Tally): string {
   const percent = 100 * measureRate(tally);
   return `${percent >= 10 || percent === 0 ? Math.round(percent) : percent.toFixed(1)}%`;
 }
 
-const formatCounts = ({ failures, requests }: Tally, cause: FailureKind): string =>
+export const formatCounts = ({ failures, requests }: Tally, cause: FailureKind): string =>
   `${failures} of ${requests}, mostly ${Object.hasOwn(CAUSES, cause) ? CAUSES[cause] : 'other failures'}`;
 
 /** The counts are those from when the finding began. */
@@ -28,7 +28,12 @@ export function describeFinding({ instance, endpoints, cause, evidence }: Omit<F
 }
 
 /** A phrase that follows the instance name. Other teams may read it, so it names neither the route nor an address. */
-export function describeOwnFailures({ node, instance, cause, evidence }: Finding): string {
+export function describeOwnFailures({
+  node,
+  instance,
+  cause,
+  evidence,
+}: Pick<Finding, 'node' | 'instance' | 'cause' | 'evidence'>): string {
   if (evidence === undefined) return `was unreachable from the load balancer ${node}`;
   const { own, others } = evidence;
   const comparison = instance === undefined ? '' : `; the other instances failed ${formatShare(others)}`;

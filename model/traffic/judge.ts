@@ -79,6 +79,11 @@ export function judgeInstance(all: ComparedSeries, withoutTimeouts: ComparedSeri
   return undefined;
 }
 
+/** Unlike {@link judgeInstance}, this does not ask whether the failures last. */
+export const isClearlyWorse = (evidence: Evidence): boolean => isConvincing(evidence, INSTANCE_CRITERIA);
+
+export const sumWithoutSpike = (series: ComparedSeries): Evidence => sumTicks(withoutSpike(toTicks(series, 0)));
+
 export function judgeRoute(responses: TallySeries): Evidence | undefined {
   const series = { own: responses, others: [] };
   const [start] = findWindows(series, ROUTE_CRITERIA);
@@ -104,18 +109,18 @@ export function hasRecovered(series: TallySeries, { own, others }: Evidence): bo
  * and stays high without the worst of the remaining ticks, which may be a second one.
  */
 function* findWindows(series: ComparedSeries, criteria: Criteria): Generator<number> {
-  const { own, others } = series;
+  const { own } = series;
   if (own.length < PERSISTENT_TICKS) return;
   for (const length of WINDOWS) {
     const start = Math.max(0, own.length - length);
     // This runs for most instances in every tick, so the cheap conditions come first.
-    if (isConvincing(sumWindow(series, start), criteria)) {
-      const window = own.slice(start).map((tally, at) => ({ own: tally, others: others[start + at] ?? NO_REQUESTS }));
-      if (isLasting(window, criteria)) yield start;
-    }
+    if (isConvincing(sumWindow(series, start), criteria) && isLasting(toTicks(series, start), criteria)) yield start;
     if (start === 0) return;
   }
 }
+
+const toTicks = ({ own, others }: ComparedSeries, start: number): Evidence[] =>
+  own.slice(start).map((tally, at) => ({ own: tally, others: others[start + at] ?? NO_REQUESTS }));
 
 const sumWindow = ({ own, others }: ComparedSeries, start: number): Evidence => ({
   own: sumTallies(own, start),
@@ -132,7 +137,7 @@ function isLasting(window: readonly Evidence[], criteria: Criteria): boolean {
   return criteria.isHigh(sumTicks(calmest.slice(0, Math.max(1, rest.length - SPIKE_TICKS + 1))));
 }
 
-function sumTallies(series: TallySeries, start = 0): Tally {
+export function sumTallies(series: TallySeries, start = 0): Tally {
   let requests = 0;
   let failures = 0;
   for (let at = start; at < series.length; at++) {

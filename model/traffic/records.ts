@@ -48,6 +48,8 @@ export interface ServiceRoutes {
   readonly certificates?: CertificateReport | undefined;
   /** Set if the renderer has recently counted requests to the service, on a route that is not sticky. */
   readonly isCounted?: boolean | undefined;
+  /** Set if the renderer takes part in canary analyses. */
+  readonly analyzes?: true | undefined;
 }
 
 export type TrafficRecord = { readonly service: string } & (
@@ -70,11 +72,12 @@ export function parseTrafficRecord(key: string, text: string): TrafficRecord | u
   const fields = parseObjectOrEmpty(text);
   if (kind === 'finding' && isFinding(fields)) return { service, kind, finding: fields };
   if (kind !== 'routes' || !isServiceRoutes(fields)) return undefined;
-  const { node, routes, applied, certificates, isCounted } = fields;
-  return { service, kind, node, routes, applied, certificates, isCounted: isCounted === true };
+  const { node, routes, applied, certificates, isCounted, analyzes } = fields;
+  const flags = { isCounted: isCounted === true, ...(analyzes === true && { analyzes }) };
+  return { service, kind, node, routes, applied, certificates, ...flags };
 }
 
-const isTally = (value: unknown): boolean =>
+export const isTally = (value: unknown): boolean =>
   isObject(value) && [value.requests, value.failures].every((count) => isIntegerUpTo(count, Number.MAX_SAFE_INTEGER));
 
 function isFinding(value: unknown): value is Finding {

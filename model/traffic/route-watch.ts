@@ -27,6 +27,10 @@ const LISTED_ENDPOINTS_MAX = 3;
 export interface Attempts {
   readonly requests: number;
   readonly failures: Readonly<Record<FailureKind, number>>;
+  /** The further requests whose clients left early, before an answer. Only a canary analysis counts them. */
+  readonly canceled?: number;
+  /** Likewise, the successful responses that did not reach their end. */
+  readonly unfinished?: number;
   /** Set while the proxy's own check cannot connect. */
   readonly isUnreachable: boolean;
 }
@@ -102,7 +106,7 @@ class Subject {
   }
 }
 
-const toTally = ({ requests, failures }: Attempts): Tally => ({
+export const toTally = ({ requests, failures }: Attempts): Tally => ({
   requests,
   failures: Math.min(requests, failures.status + failures.connection + failures.response),
 });
@@ -132,6 +136,11 @@ export class RouteWatch {
   /** Whether no instance has had a request for {@link HISTORY_TICKS}. */
   get isIdle(): boolean {
     return this.#attempts.isIdle;
+  }
+
+  /** Returns the attempts of the last `ticks`, or of fewer if the route is newer. */
+  listRecent(ticks: number): TallySeries {
+    return this.#attempts.toSeries(this.#tick).slice(-ticks);
   }
 
   /** Call this once per tick. `responses` are those that the clients received, without the proxy's own below 500. */

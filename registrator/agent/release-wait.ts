@@ -8,6 +8,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import type { Logger } from '../../lib/log/log.ts';
 import { groupBy } from '../../model/grouping.ts';
 import { declaresRoutes } from '../../model/routes/claims.ts';
+import { findHoldup } from '../../model/traffic/holdup.ts';
 import { formatTrafficKey, parseTrafficRecord, type ServiceRoutes } from '../../model/traffic/records.ts';
 import type { AgentService } from '../service/service.ts';
 import type { RunningAgent } from './agent.ts';
@@ -65,7 +66,10 @@ async function pollBalancers(
         const record = parseTrafficRecord(byteStringToUtf8(key), decodeText(value));
         if (record?.kind === 'routes' && record.routes.length > 0) balancers.set(key, record);
       }
-      reason = findHoldup([...balancers.values()], instances);
+      reason = findHoldup(
+        [...balancers.values()],
+        instances.map(({ id }) => id),
+      )?.reason;
       if (reason === undefined) break;
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
@@ -74,17 +78,4 @@ async function pollBalancers(
     await sleep(POLL_MS, signal);
   }
   return reason;
-}
-
-/** No record is no proof that there is no load balancer. */
-function findHoldup(balancers: readonly ServiceRoutes[], instances: readonly AgentService[]): string | undefined {
-  if (balancers.length === 0) return 'no load balancer reports its routes';
-  for (const { node, applied } of balancers) {
-    for (const { id } of instances) {
-      const connections = applied?.drained?.find((each) => each.id === id)?.connections;
-      if (connections === undefined) return `${node} has not confirmed that it removed ${id}`;
-      if (connections > 0) return `${node} still has open connections to ${id}`;
-    }
-  }
-  return undefined;
 }
