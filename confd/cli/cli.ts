@@ -325,7 +325,7 @@ function watchTraffic(
   const reports = publishes ? publisher?.traffic : undefined;
   if (settings.noop || (reports === undefined && monitor === undefined)) return undefined;
   const traffic = new TrafficMonitor(renderer, log, reports);
-  reports?.follow(() => renderer.catalog?.routes.table, traffic);
+  reports?.follow(renderer, traffic);
   monitor?.watchTraffic(traffic);
   return traffic;
 }

@@ -98,6 +98,13 @@ export class ProxyTemplate {
     return this.#current?.countsFile ?? '';
   }
 
+  /** Whether the proxy splits the requests during a canary analysis. */
+  get canSplit(): boolean {
+    if (!this.#current?.features.readsCanaries) return false;
+    const { options } = this.#installed;
+    return PROXIES[options.name].canSplit?.(options) ?? false;
+  }
+
   /** Whether the last render has to be repeated after {@link checkOptions}. */
   get lacksChecks(): boolean {
     return this.#current?.checker?.isIncomplete ?? false;
@@ -219,7 +226,13 @@ export class ProxyTemplate {
   }
 
   #bind(version: TemplateVersion, proxy: ProxyOptions): CompiledTemplate {
-    const context = { proxy, dest: this.#target.dest, settings: this.#settings, files: this.#files };
+    const context = {
+      proxy,
+      dest: this.#target.dest,
+      settings: this.#settings,
+      files: this.#files,
+      canSplit: () => version.features.readsCanaries && this.canSplit,
+    };
     const template: CompiledTemplate = {
       ...version.base,
       render: (keys, inputs) => {

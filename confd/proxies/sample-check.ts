@@ -46,6 +46,7 @@ function createSite(host: string, options: readonly SiteRoute['options'][]): Rou
       weightedEndpoints: server.endpoint,
       name: formatRouteKey(route),
       options: each,
+      canary: false,
     };
   });
   const [pattern, exact] = [host.replace('*', '[^.]+') || '.*', host !== '' && !isWildcard(host)];

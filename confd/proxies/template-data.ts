@@ -11,7 +11,7 @@ import { planAliasRemoval } from './common/header-aliases.ts';
 import { formatTrie, groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
-import { applyIncludes, type ProxySite } from './common/sites.ts';
+import { applyIncludes, hasCanaries, type ProxySite, withoutCanaries } from './common/sites.ts';
 import { findSecondPassLimits } from './haproxy/fresh-connections.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
 import { listRequestHeaders as listHaproxyHeaders } from './haproxy/request-headers.ts';
@@ -41,6 +41,7 @@ export interface DataSources {
   /** Where nginx or Caddy logs requests for counting. */
   readonly countsFile?: string;
   readonly definesRequestIds: boolean;
+  readonly canSplit?: () => boolean;
   readonly challenge?: ChallengeData | undefined;
   /** Returns the directory from which Caddy loads the certificates, or '' if there are none. */
   readonly exportCertificates?: () => string;
@@ -50,7 +51,9 @@ export interface DataSources {
 
 export function buildTemplateData(sources: DataSources): { data: TemplateData; refusals: Refusals } {
   const { settings, routes, includes, judge } = sources;
-  const included = applyIncludes(judge ? routes.sitesWithOptions() : routes.sites(), includes);
+  const declared = judge ? routes.sitesWithOptions() : routes.sites();
+  const isUnsplit = declared.some(hasCanaries) && !sources.canSplit?.();
+  const included = applyIncludes(isUnsplit ? declared.map(withoutCanaries) : declared, includes);
   const { sites, refusals } = applyOptions(included, { includes, settings, judge: judge ?? acceptAll });
   const global = includes.texts.get(GLOBAL) ?? '';
   const adapted =
@@ -106,6 +109,9 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
     },
     get upstreams() {
       return listUpstreams(sites);
+    },
+    get canaryUpstreams() {
+      return listUpstreams(sites.filter(hasCanaries)).filter(({ canary }) => canary);
     },
     get poolSize() {
       return choosePoolSize(listUpstreams(sites).length, mainFile);

@@ -23,6 +23,7 @@ export interface TemplateFeatures {
   readonly answersChallenges: boolean;
   /** Whether nginx's template defines the variables for request IDs, which the data then refers to. */
   readonly definesRequestIds: boolean;
+  readonly readsCanaries: boolean;
 }
 
 export const BUILT_IN: TemplateSource = { isBuiltIn: true, hasStaleSettings: false, outdatedVersion: undefined };
@@ -63,6 +64,7 @@ export function detectFeatures({ isBuiltIn }: TemplateSource, template: Compiled
     countsRequests: reads('CountsFile'),
     answersChallenges: reads('Challenge'),
     definesRequestIds: reads('CanDefineMaps'),
+    readsCanaries: reads('Canary'),
   };
 }
 

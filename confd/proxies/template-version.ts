@@ -28,6 +28,7 @@ export interface VersionContext {
   readonly dest: string;
   readonly settings: ProxyTemplateSettings;
   readonly files: CompanionFiles;
+  readonly canSplit: () => boolean;
 }
 
 export interface RenderedRoutes {
@@ -38,7 +39,7 @@ export interface RenderedRoutes {
 
 export function renderVersion(
   { base, features, includes, countsFile, checker }: TemplateVersion,
-  { proxy, dest, settings, files }: VersionContext,
+  { proxy, dest, settings, files, canSplit }: VersionContext,
   ...[keys, inputs]: Parameters<CompiledTemplate['render']>
 ): RenderedRoutes & { readonly output: ReturnType<CompiledTemplate['render']> } {
   const { routes } = inputs;
@@ -56,6 +57,7 @@ export function renderVersion(
     saveTable: settings.onOutput ? undefined : files.saveTable,
     countsFile,
     definesRequestIds: features.definesRequestIds,
+    canSplit,
     challenge: challenge && describeChallenge(challenge),
     exportCertificates: files.exportCertificates,
     isReserved: matchReservedHosts(challenge?.domains ?? [], dest),

@@ -250,6 +250,7 @@ export class ResourceSet {
     return sources.map((source) => ({
       ...source,
       listServices: () => this.usedServices,
+      canSplit: () => this.#targets.some(({ canSplit }) => canSplit),
     }));
   }
 

@@ -160,6 +160,10 @@ export class TemplateTargets implements KeyReader {
     return path && proxy?.name !== 'haproxy' ? { proxy: proxy?.name ?? 'nginx', path } : undefined;
   }
 
+  get canSplit(): boolean {
+    return this.#proxyTemplate?.canSplit ?? false;
+  }
+
   /** Undefined unless the template uses routes. */
   get #routes(): RouteCatalog | undefined {
     return [...this.#units.values()].some(({ run }) => run.usesRoutes) ? this.#settings.catalog?.routes : undefined;

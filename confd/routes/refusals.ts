@@ -9,7 +9,12 @@ export type Refusals = ReadonlyMap<string, string>;
 
 const TEMPLATE_REASON = 'the template does not apply route options; use the built-in template';
 
-export const withoutServers = (route: SiteRoute): SiteRoute => ({ ...route, servers: [], weightedEndpoints: '' });
+export const withoutServers = (route: SiteRoute): SiteRoute => ({
+  ...route,
+  servers: [],
+  weightedEndpoints: '',
+  canary: false,
+});
 
 export const hasOptions = ({ routes }: RoutedSite): boolean => routes.some(({ options }) => options);
 

@@ -27,6 +27,7 @@ import {
   type TakenAddress,
 } from '../../model/routing-report.ts';
 import type { OwnerRecord } from '../../model/routes/owner-record.ts';
+import type { AnalysisRecord } from '../../model/traffic/analysis-records.ts';
 import type { CertificateSet, RoutedSite } from '../templates/sources/routes.ts';
 import { AddressGuard } from './address-guard.ts';
 import { lookUpUsers } from './address-users.ts';
@@ -96,6 +97,8 @@ export class RouteCatalog {
   #ownerGuard: OwnerGuard | undefined;
   #holders: AddressHolders<CatalogInstance> | undefined;
   #guard: AddressGuard | undefined;
+  /** By service. */
+  #analyses: ReadonlyMap<string, AnalysisRecord> = new Map();
   #taken: readonly TakenAddress[] = [];
   #summary: Pick<RoutingReport, 'retained' | 'held' | 'owners'> = { retained: [], held: [] };
   #refusals: Refusals = new Map();
@@ -186,6 +189,16 @@ export class RouteCatalog {
   /** Set while recent reloads have used up the memory for the proxy's old workers. */
   setOverloaded(isOverloaded: boolean): void {
     this.#gate.setOverloaded(isOverloaded);
+  }
+
+  setAnalyses(records: readonly AnalysisRecord[]): void {
+    const [before, after] = [this.#analyses, new Map(records.map((record) => [record.service, record]))];
+    const changed = [...before.keys(), ...after.keys()].filter((name) =>
+      (['since', 'share'] as const).some((field) => before.get(name)?.[field] !== after.get(name)?.[field]),
+    );
+    this.#analyses = after;
+    for (const name of changed) this.#claims.delete(name);
+    if (changed.length > 0) this.notifyChange();
   }
 
   invalidate(name: string): void {
@@ -300,7 +313,9 @@ export class RouteCatalog {
   #collect(name: string, held: readonly CatalogInstance[]): ServiceClaims {
     const registered = this.#source.select(name).filter((instance) => !instance.held);
     const instances = [...registered, ...held].filter(declaresRoutes);
-    return collectClaims(name, instances, this.#policy, this.#taken);
+    const collected = collectClaims(name, instances, this.#policy, this.#taken);
+    const analysis = this.#analyses.get(name);
+    return analysis ? { ...collected, claims: collected.claims.map((claim) => ({ ...claim, analysis })) } : collected;
   }
 
   /** A route is a filter, so an instance can be held for one of its routes and replaced in another. */

@@ -5,6 +5,7 @@ import { formatRouteKey } from '../../model/routes/route.ts';
 import type { Site } from '../../model/routes/sites.ts';
 import { formatUpstreamName, listServers, repeatByWeight } from '../../model/routes/upstream.ts';
 import type { RoutedSite, SiteRoute } from '../templates/sources/routes.ts';
+import { toCanaryView } from './canary-view.ts';
 
 /** Claims are reused until their service changes. */
 const routeViews = new WeakMap<Claim, SiteRoute>();
@@ -37,6 +38,7 @@ function toRouteView(claim: Claim): SiteRoute {
     weightedEndpoints: repeatByWeight(servers).join(' '),
     name: formatRouteKey(route),
     options: route.options ?? (false as const),
+    canary: toCanaryView(claim, servers) ?? (false as const),
   };
   routeViews.set(claim, view);
   return view;

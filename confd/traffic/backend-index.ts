@@ -8,6 +8,7 @@ import type { RouteTable } from '../../model/routes/table.ts';
 import { formatUpstreamName } from '../../model/routes/upstream.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
+import type { AnalysisRecord } from '../../model/traffic/analysis-records.ts';
 
 export interface KnownInstance {
   readonly service: string;
@@ -28,7 +29,7 @@ export interface KnownBackend {
 type Claims = ReadonlyMap<string, Claim>;
 
 export interface TrafficCatalog {
-  readonly routes: { readonly table: RouteTable | undefined };
+  readonly routes: { readonly table: RouteTable | undefined; setAnalyses(records: readonly AnalysisRecord[]): void };
   select(name: string): CatalogInstance[];
 }
 
@@ -44,10 +45,7 @@ function indexClaims(table: RouteTable, naming: keyof typeof claimsByTable): Cla
 }
 
 /** A held instance has its own report. */
-function indexInstances(
-  service: string,
-  all: readonly (RoutedInstance & { modified?: number })[],
-): [string, KnownInstance][] {
+function indexInstances(service: string, all: readonly RoutedInstance[]): [string, KnownInstance][] {
   return all
     .filter((instance) => !instance.held && isUsable(instance))
     .map(({ id, ip, port, modified }) => [

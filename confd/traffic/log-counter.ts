@@ -16,7 +16,16 @@ interface Totals extends BackendCounts {
   successes: number;
   seconds: number;
   readonly latency: Latency;
-  readonly servers: Map<string, { requests: number; failures: Record<FailureKind, number>; isUnreachable: boolean }>;
+  readonly servers: Map<
+    string,
+    {
+      requests: number;
+      failures: Record<FailureKind, number>;
+      canceled?: number;
+      unfinished?: number;
+      isUnreachable: boolean;
+    }
+  >;
 }
 
 export class LogCounter implements RequestCounter {
@@ -72,7 +81,7 @@ export class LogCounter implements RequestCounter {
   }
 }
 
-function add(totals: Totals, { status, seconds, attempts }: LoggedRequest): void {
+function add(totals: Totals, { status, seconds, attempts, canceledAt, unfinishedAt }: LoggedRequest): void {
   const statusClass = STATUS_CLASSES[Math.floor(status / 100) - 1];
   if (statusClass === undefined) return;
   totals.responses[statusClass]++;
@@ -80,10 +89,12 @@ function add(totals: Totals, { status, seconds, attempts }: LoggedRequest): void
   if (status < 500 && (attempts.length > 0 || status === CANCELED_STATUS)) totals.successes++;
   totals.seconds += seconds;
   if (statusClass !== '1xx') observeLatency(totals.latency, seconds);
+  const findServer = (endpoint: string) =>
+    totals.servers.getOrInsertComputed(endpoint, () => ({ ...NO_ATTEMPTS, failures: { ...NO_ATTEMPTS.failures } }));
+  if (canceledAt !== undefined) findServer(canceledAt).canceled = (findServer(canceledAt).canceled ?? 0) + 1;
+  if (unfinishedAt !== undefined) findServer(unfinishedAt).unfinished = (findServer(unfinishedAt).unfinished ?? 0) + 1;
   for (const { endpoint, failure } of attempts) {
-    if (!totals.servers.has(endpoint))
-      totals.servers.set(endpoint, { ...NO_ATTEMPTS, failures: { ...NO_ATTEMPTS.failures } });
-    const server = totals.servers.get(endpoint)!;
+    const server = findServer(endpoint);
     server.requests++;
     if (failure !== undefined) server.failures[failure]++;
   }

@@ -14,6 +14,10 @@ export interface LoggedRequest {
   readonly seconds: number;
   /** Without one that the client canceled early. */
   readonly attempts: readonly LoggedAttempt[];
+  /** The instance that had that one. */
+  readonly canceledAt?: string;
+  /** The instance whose response began, but did not end. */
+  readonly unfinishedAt?: string;
 }
 
 /** Returns undefined for a malformed line. */
@@ -27,6 +31,7 @@ const PATIENCE_SECONDS = 5;
 
 /** `endpoint` is the instance that had the request when the client canceled it, if it had not begun to respond. */
 export function resolveCancellation(request: LoggedRequest, endpoint: string | undefined): LoggedRequest {
-  if (endpoint === undefined || request.seconds < PATIENCE_SECONDS) return request;
+  if (endpoint === undefined) return request;
+  if (request.seconds < PATIENCE_SECONDS) return { ...request, canceledAt: endpoint };
   return { ...request, status: 504, attempts: [...request.attempts, { endpoint, failure: 'response' }] };
 }

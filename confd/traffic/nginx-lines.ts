@@ -2,10 +2,15 @@
 import type { FailureKind } from '../../model/traffic/records.ts';
 import { CANCELED_STATUS, type LoggedAttempt, type LoggedRequest, resolveCancellation } from './logged-request.ts';
 
-/** The route, status and duration, and the attempts' addresses, statuses, bytes sent and times until the header. */
-const LINE = /^([^|]*)\|([1-5]\d\d)\|(\d{1,9}\.\d+)\|([^|]*)\|([^|]*)\|([^|]*)\|([^|]*)$/;
+/**
+ * The route, status and duration, and the attempts' addresses, statuses, bytes sent and times until the header. The
+ * built-in template adds whether the response was finished.
+ */
+const LINE = /^([^|]*)\|([1-5]\d\d)\|(\d{1,9}\.\d+)\|([^|]*)\|([^|]*)\|([^|]*)\|([^|]*)(?:\|(OK|-?))?$/;
 /** The second one marks an internal redirect. */
 const SEPARATOR = /, | : /;
+
+const SWITCHING_PROTOCOLS = 101;
 
 const splitList = (list: string): string[] => (list.includes(' ') ? list.split(SEPARATOR) : [list]);
 
@@ -22,7 +27,10 @@ export function parseNginxLine(line: string): LoggedRequest | undefined {
   const route = fields[1] === '-' ? '' : fields[1]!;
   const request = { route, status: Number(fields[2]), seconds: Number(fields[3]), attempts };
   const isUnanswered = request.status === CANCELED_STATUS && statuses.at(-1) === '-' && endpoints.at(-1) !== '-';
-  return isUnanswered ? resolveCancellation(request, endpoints.at(-1)) : request;
+  if (isUnanswered) return resolveCancellation(request, endpoints.at(-1));
+  const last = attempts.at(-1);
+  const isUnfinished = (fields[8] ?? 'OK') !== 'OK' && request.status !== SWITCHING_PROTOCOLS;
+  return isUnfinished && last !== undefined && !last.failure ? { ...request, unfinishedAt: last.endpoint } : request;
 }
 
 /** Without a response header, the status is nginx's own. */

@@ -33,6 +33,8 @@ const REPORTED_FAILURES = 30;
 
 export interface CountedProxy extends CountSource {
   readonly listServices: () => readonly string[];
+  /** Whether its template splits the requests during a canary analysis. */
+  readonly canSplit?: () => boolean;
 }
 
 export interface TrafficSource {
@@ -47,6 +49,8 @@ export interface TrafficListener {
   updateFindings(findings: readonly LocalFinding[]): void;
   /** Called when the services change whose requests are counted. */
   updateCounted(services: ReadonlySet<string>): void;
+  /** Called after every tick, with the routes that it has counted. */
+  noteTick(routes: readonly WatchedRoute[]): void;
 }
 
 /** A backend that has had requests or an unreachable server. */
@@ -63,6 +67,8 @@ export interface WatchedRoute extends Pick<KnownBackend, 'route' | 'service'> {
   judged: number;
   /** Since the renderer started, by the ID of each current instance. */
   failures: ReadonlyMap<string, number>;
+  /** Those of the last tick. */
+  attempts: readonly ObservedInstance[];
 }
 
 interface ProxyState {
@@ -103,6 +109,10 @@ export class TrafficMonitor {
     return this.#findings;
   }
 
+  get tickSeconds(): number {
+    return Math.max(TICK_MS, this.#delayMs) / 1_000;
+  }
+
   /** Returns what each proxy has counted in the last minute, for one service or all. */
   readRecent(service: string | undefined): CountedWindow[] {
     return [...this.#proxies.values()].map(({ recent }) => recent.read(service));
@@ -117,17 +127,21 @@ export class TrafficMonitor {
     const [startMs, startUsage] = [performance.now(), process.cpuUsage()];
     const { proxies, catalog } = this.#source;
     const states = new Map<string, ProxyState>();
+    const counted: WatchedRoute[][] = [];
     for (const { proxy, path } of proxies) {
       if (catalog === undefined || states.has(path)) continue;
       const state = this.#proxies.get(path) ?? createState({ proxy, path });
       const listServices = () => proxies.flatMap((each) => (each.path === path ? each.listServices() : []));
       states.set(path, state);
+      const { routes } = state;
       await this.#count(state, new BackendIndex(catalog, proxy === 'haproxy' ? 'backend' : 'route', listServices));
+      if (state.routes !== routes) counted.push([...state.routes.values()]);
     }
     for (const [path, { counter }] of this.#proxies) if (!states.has(path)) counter.close?.();
     this.#proxies = states;
     this.#updateFindings();
     this.#updateCounted();
+    this.#listener?.noteTick(counted.flat());
     const elapsedMs = performance.now() - startMs;
     // Waiting costs nothing, and must not delay the findings on an overloaded host.
     const { user, system } = process.cpuUsage(startUsage);
@@ -235,12 +249,14 @@ function record(
           seconds: 0,
           judged: 0,
           failures: new Map(),
+          attempts: [],
         };
   const instances = [...known.instances].flatMap(([endpoint, { id, incarnation }]): ObservedInstance | [] => {
     const attempts = counts.servers.get(endpoint) ?? (listsIdle ? undefined : NO_ATTEMPTS);
     return attempts === undefined ? [] : { ...attempts, id, endpoint, incarnation };
   });
   watched.isSticky = isSticky;
+  watched.attempts = instances;
   const judged = { requests: counts.successes + counts.responses['5xx'], failures: counts.responses['5xx'] };
   watched.watch.record(judged, instances, Date.now());
   watched.judged += Math.round(judged.requests * scale);

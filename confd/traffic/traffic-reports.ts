@@ -13,9 +13,10 @@ import type { RouteTable } from '../../model/routes/table.ts';
 import { TRAFFIC_PREFIX } from '../../model/traffic/prefix.ts';
 import type { RateQuery } from '../../model/traffic/rate-records.ts';
 import { formatFindingPrefix, formatTrafficKey, type ServiceRoutes } from '../../model/traffic/records.ts';
+import { AnalysisFollower } from './analysis-follower.ts';
 import { answerRateQueries } from './rate-responder.ts';
 import { buildVerdicts } from './route-verdicts.ts';
-import type { LocalFinding, TrafficListener, TrafficMonitor } from './traffic-monitor.ts';
+import type { LocalFinding, TrafficListener, TrafficMonitor, TrafficSource, WatchedRoute } from './traffic-monitor.ts';
 
 export const FINDINGS_MAX = 1_000;
 const LEASE_SECONDS = 30;
@@ -79,9 +80,10 @@ export class TrafficReports implements TrafficListener {
   readonly #findings: RecordSet;
   readonly #routes: RecordSet;
   readonly #updater = new ScheduledTask(() => this.#publishRoutes(), { unref: true });
-  #readTable: () => RouteTable | undefined = () => undefined;
+  #source: TrafficSource | undefined;
+  #analyses: AnalysisFollower | undefined;
   #monitor: Pick<TrafficMonitor, 'readRecent'> | undefined;
-  #answering: Promise<void> | undefined;
+  #answering: Promise<unknown> | undefined;
   #latest: { readonly table: RouteTable; readonly templates: readonly PublishedTemplate[] } | undefined;
   #counted: ReadonlySet<string> = new Set();
   #serviceCount = 0;
@@ -94,14 +96,25 @@ export class TrafficReports implements TrafficListener {
     this.#routes = new RecordSet(client, (cause) => this.#warn(cause));
   }
 
-  follow(readTable: () => RouteTable | undefined, monitor: Pick<TrafficMonitor, 'readRecent'>): void {
+  follow(source: TrafficSource, monitor: Pick<TrafficMonitor, 'readRecent' | 'routes' | 'tickSeconds'>): void {
+    const { node, identity } = this.#reporter;
+    const name = digest([node, identity]);
     this.#monitor = monitor;
-    this.#readTable = readTable;
+    this.#source = source;
+    const onLoad = (): void => this.#updater.runIn(0);
+    this.#analyses = new AnalysisFollower(this.#client, {
+      node,
+      name,
+      source,
+      monitor,
+      signal: this.#stop.signal,
+      onLoad,
+    });
   }
 
   /** `templates` must be the current reports. */
   updateRoutes(templates: readonly PublishedTemplate[]): void {
-    const table = this.#readTable();
+    const table = this.#source?.catalog?.routes.table;
     if (table === undefined) return;
     this.#latest = { table, templates };
     this.#answering ??= this.#answerQueries();
@@ -111,6 +124,10 @@ export class TrafficReports implements TrafficListener {
   updateCounted(services: ReadonlySet<string>): void {
     this.#counted = services;
     this.#updater.runIn(this.#serviceCount * DELAY_MS_PER_SERVICE);
+  }
+
+  noteTick(routes: readonly WatchedRoute[]): void {
+    this.#analyses?.count(routes);
   }
 
   updateFindings(findings: readonly LocalFinding[]): void {
@@ -130,11 +147,13 @@ export class TrafficReports implements TrafficListener {
     await Promise.all([this.#answering, this.#routes.close(leaveKeys), this.#findings.close()]);
   }
 
-  #answerQueries(): Promise<void> {
+  #answerQueries(): Promise<unknown> {
     const { node, identity } = this.#reporter;
     const answer = ({ service }: RateQuery) => ({ node, windows: this.#monitor?.readRecent(service) ?? [] });
     const answering = answerRateQueries(this.#client, digest([node, identity]), answer, this.#stop.signal);
-    return answering.catch((error) => (this.#stop.signal.aborted ? undefined : this.#warn(error)));
+    return Promise.all([answering, this.#analyses?.run()]).catch((error) =>
+      this.#stop.signal.aborted ? undefined : this.#warn(error),
+    );
   }
 
   #publishRoutes(): void {
@@ -146,7 +165,10 @@ export class TrafficReports implements TrafficListener {
       verdicts.set(service, { node, routes: [], ...verdicts.get(service), isCounted: true });
     const name = digest([node, identity]);
     this.#serviceCount = verdicts.size;
-    this.#routes.update([...verdicts].map(([service, routes]) => [formatTrafficKey(service, 'routes', name), routes]));
+    const flags = this.#analyses?.isReady && { analyzes: true };
+    this.#routes.update(
+      [...verdicts].map(([service, routes]) => [formatTrafficKey(service, 'routes', name), { ...routes, ...flags }]),
+    );
   }
 
   /** The renderer itself reports an unreachable store. */

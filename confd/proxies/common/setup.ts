@@ -71,6 +71,8 @@ export interface ProxyDefinition {
   findIncludeFault?(texts: IncludeTexts, build: ProxyBuild): string | undefined;
   /** Explains why a route's files would weaken each other, although they may pass the proxy's check. */
   readonly findOptionFault?: (files: OptionFiles) => string | undefined;
+  /** Whether the template can split the requests during a canary analysis. */
+  canSplit?(options: TemplateOptions): boolean;
   /** Names what this build lacks for `--trusted-proxies`. */
   findTrustRequirement?(build: ProxyBuild): string | undefined;
   /** Names what this build lacks for `--proxy-log-format json`. */

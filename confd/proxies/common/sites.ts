@@ -30,6 +30,13 @@ export type ProxySite<Route extends SiteRoute = SiteRoute> = Omit<RoutedSite, 'r
   readonly includes: readonly string[];
 };
 
+export const hasCanaries = ({ routes }: RoutedSite): boolean => routes.some(({ canary }) => canary);
+
+export const withoutCanaries = (site: RoutedSite): RoutedSite => ({
+  ...site,
+  routes: site.routes.map((route) => ({ ...route, canary: false })),
+});
+
 /** The names of a host's own includes. That of a wildcard applies to every host that the wildcard matches. */
 export const listIncludeNames = (host: string): string[] => (host === '' ? [] : [...new Set([toWildcard(host), host])]);
 

@@ -26,6 +26,7 @@ export const haproxy: ProxyDefinition = {
   formatTemplate: formatHaproxyTemplate,
   findIncludeFault: (texts) => findBoundaryFault(texts, checkHaproxyBoundary),
   findOptionFault,
+  canSplit: () => true,
   removeListeners: (config) => config.slice(0, config.indexOf('\ndefaults\n')),
 
   describePackaged() {

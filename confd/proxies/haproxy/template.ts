@@ -16,6 +16,7 @@ import {
   VALID_HOST,
 } from '../common/setup.ts';
 import { formatAccessLog, LINE_CHARS_MAX } from './access-log.ts';
+import { formatCanaryRules } from './canary.ts';
 import { DESCRIPTORS_MAX, type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
@@ -116,6 +117,16 @@ export function formatHaproxyTemplate(options: TemplateOptions): string {
   const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
   const fresh = formatFreshConnections(options);
   const accessLog = formatAccessLog(options);
+  const formatServers = (list: string, flags = ''): string => `
+{{- if $options}}{{range ${list}}}
+  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check${flags}
+{{- if $options.Sticky}} cookie {{slice (sha256sum .Name) 0 16}}{{end}}
+{{- /* With a port, the check only connects. A handshake without a server name could fail. */}}
+{{- if $options.HTTPS}} port {{.Port}} ssl sni var(txn.host) verify {{with $options.CaFile}}required ca-file {{haproxyQuote .}}{{else}}none{{end}}{{end}}
+{{- if $options.GRPC}} {{if $options.HTTPS}}alpn{{else}}proto{{end}} h2{{end}}
+{{- end}}{{else}}{{range ${list}}}
+  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check${flags}
+{{- end}}{{end}}`;
   // Only Debian provides /dev/log inside the chroot.
   const log = socket === DEBIAN_SOCKET ? `/dev/log len ${LINE_CHARS_MAX}` : `stdout len ${LINE_CHARS_MAX} format short`;
   // Loading the HTTP client's CAs adds 0.1 s to each check and reload. Only a user's global directives can use it.
@@ -251,15 +262,8 @@ ${fresh.include}
   http-request replace-path ^{{.Pattern}}/?(.*) /\\1
   http-request set-header X-Forwarded-Prefix {{.Path}}
 {{- end}}
-{{- if $options}}{{range .Servers}}
-  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check
-{{- if $options.Sticky}} cookie {{slice (sha256sum .Name) 0 16}}{{end}}
-{{- /* With a port, the check only connects. A handshake without a server name could fail. */}}
-{{- if $options.HTTPS}} port {{.Port}} ssl sni var(txn.host) verify {{with $options.CaFile}}required ca-file {{haproxyQuote .}}{{else}}none{{end}}{{end}}
-{{- if $options.GRPC}} {{if $options.HTTPS}}alpn{{else}}proto{{end}} h2{{end}}
-{{- end}}{{else}}{{range .Servers}}
-  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check
-{{- end}}{{end}}
+{{- with and $ .Canary}}${formatCanaryRules(accessLog.serverName)}${formatServers('.Baseline')}${formatServers('.Servers', ' backup')}
+{{- else}}${formatServers('.Servers')}{{end}}
 {{end}}{{end}}{{end -}}
 `;
 }

@@ -4,6 +4,7 @@ import { isAtLeast } from '../common/build.ts';
 import { type ProxyBuild, type ProxyDefinition, resolvePidFile } from '../common/setup.ts';
 import { findIncludeFault, findOptionFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
+import { canDefineMaps } from './request-id.ts';
 import { formatNginxTemplate, hasMaps } from './template.ts';
 
 function formatCommand(build: ProxyBuild, runDir: string, tempDir = runDir): string[] {
@@ -18,6 +19,8 @@ export const nginx: ProxyDefinition = {
   formatTemplate: formatNginxTemplate,
   findIncludeFault,
   findOptionFault,
+  canSplit: ({ build, standalone }) =>
+    hasMaps(build) && (standalone !== undefined || canDefineMaps(readFileOrEmpty(MAIN_FILE))),
   findTrustRequirement: ({ details }) =>
     details.includes('--with-http_realip_module') && !details.includes('--without-http_geo_module')
       ? undefined

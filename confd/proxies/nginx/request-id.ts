@@ -1,9 +1,10 @@
 /**
  * Returns the request's ID to the client. A block with its own `add_header` inherits none, so Roster's is in the `http`
- * block, where it hides none of the user's, and is repeated in each block that would hide it.
+ * block, where it hides none of the user's, and is repeated in each block that would hide it. So is the cookie of a canary analysis.
  */
 import { REQUEST_ID_HEADER, VALID_REQUEST_ID } from '../common/request-id.ts';
-import type { ProxyRoute, ProxySite } from '../common/sites.ts';
+import { hasCanaries, type ProxyRoute, type ProxySite } from '../common/sites.ts';
+import { ADD_COOKIE } from './canary.ts';
 import { attempt, listStatements, type NginxStatement } from './included-files.ts';
 import { type Directive, parseDirectives } from './syntax.ts';
 
@@ -38,12 +39,12 @@ const addsHeader = (text: string, directives: readonly Directive[]): boolean =>
   attempt(() => listStatements(text, [...directives]), []).some(({ name }) => name === 'add_header');
 
 /** Edits from the end, so that the offsets stay valid. Keeps the line numbers. */
-function editBlocks(text: string): string {
+function editBlocks(text: string, headers: string): string {
   if (!/add_header|include/.test(text)) return text;
   const edit = (before: string, directives: readonly Directive[]): string =>
     directives.reduceRight((edited, { children, end }) => {
       if (children === undefined) return edited;
-      const addition = addsHeader(text, children) ? `${RETURN_ID} ` : '';
+      const addition = addsHeader(text, children) ? `${headers} ` : '';
       return edit(edited.slice(0, end - 1) + addition + edited.slice(end - 1), children);
     }, before);
   return edit(text, parseDirectives(text));
@@ -51,14 +52,17 @@ function editBlocks(text: string): string {
 
 /** `sites` have their locations. */
 export function returnIds(sites: readonly ProxySite<ProxyRoute>[]): ProxySite<ProxyRoute>[] {
+  const headers = sites.some(hasCanaries) ? `${RETURN_ID} ${ADD_COOKIE}` : RETURN_ID;
   // Most sites have the same files.
   const edited = new Map<string, readonly string[]>();
   const editIncludes = (includes: readonly string[]): readonly string[] =>
     edited.getOrInsertComputed(includes.join('\0'), () => [
-      ...includes.map(editBlocks),
-      ...(includes.some((text) => addsHeader(text, parseDirectives(text))) ? [RETURN_ID] : []),
+      ...includes.map((text) => editBlocks(text, headers)),
+      ...(includes.some((text) => addsHeader(text, parseDirectives(text))) ? [headers] : []),
     ]);
   const editRoute = (route: ProxyRoute): ProxyRoute =>
-    route.options ? { ...route, options: { ...route.options, locations: editBlocks(route.options.locations) } } : route;
+    route.options
+      ? { ...route, options: { ...route.options, locations: editBlocks(route.options.locations, headers) } }
+      : route;
   return sites.map((site) => ({ ...site, includes: editIncludes(site.includes), routes: site.routes.map(editRoute) }));
 }

@@ -86,8 +86,9 @@ function formatLocations(route: ProxyRoute, options: AppliedOptions, context: Co
     return `\n  location @${upstream}${suffix} {\n${lines.join('\n')}\n  }`;
   };
   const tls = options.https ? 's' : '';
+  const target = route.canary ? '$roster_upstream' : upstream;
   if (options.grpc) {
-    const pass = `${strip ? `rewrite ^${pattern}/?(.*) /$1 break; ` : ''}grpc_pass grpc${tls}://${upstream};`;
+    const pass = `${strip ? `rewrite ^${pattern}/?(.*) /$1 break; ` : ''}grpc_pass grpc${tls}://${target};`;
     const once = ['', ':once'].map((suffix) => formatLocation(suffix, 'grpc_next_upstream off;', pass));
     return [...once, formatLocation(':stream', '', pass)].join('');
   }
@@ -95,13 +96,13 @@ function formatLocations(route: ProxyRoute, options: AppliedOptions, context: Co
   const response = [...inheritedHeaders, ...select(own, 'add_header', 'error_page'), ...errorPages];
   const buffering = formatBuffering(`@${upstream}:retry`);
   return [
-    formatLocation('', buffering, pass(upstream)),
-    formatLocation(':stream', '', pass(upstream)),
-    formatLocation(':once', 'proxy_next_upstream off;', pass(upstream)),
+    formatLocation('', buffering, pass(target)),
+    formatLocation(':stream', '', pass(target)),
+    formatLocation(':once', 'proxy_next_upstream off;', pass(target)),
     formatLocation(
       ':retry',
       `${formatRetryCondition(`@${upstream}:`)}\n${buffering}`,
-      pass(options.sticky ? `${upstream}.retry` : upstream),
+      pass(options.sticky ? `${upstream}.retry` : target),
     ),
     ...[502, 504].map(
       (status) => `\n  location @${upstream}:${status} { ${[...response, `return ${status};`].join(' ')} }`,

@@ -18,6 +18,7 @@ import {
   VALID_HOST,
 } from '../common/setup.ts';
 import { formatLogFormat, formatLogMaps } from './access-log.ts';
+import { CHOOSE_COOKIE, CHOOSE_SIDE, formatSides } from './canary.ts';
 import { IDLE_TIMEOUT } from './connection-pools.ts';
 import {
   ALIAS_HEADERS,
@@ -33,7 +34,7 @@ const CONNECTIONS_PER_WORKER = 8_192;
 
 /** confd/traffic/nginx-lines.ts parses this. */
 const COUNTS_FORMAT =
-  '$roster_route|$status|$request_time|$upstream_addr|$upstream_status|$upstream_bytes_sent|$upstream_header_time';
+  '$roster_route|$status|$request_time|$upstream_addr|$upstream_status|$upstream_bytes_sent|$upstream_header_time|$request_completion';
 
 /** nginx rejects a second directive of the same name, so each of these is omitted if an include file sets it. */
 const DEFAULTS = [
@@ -237,7 +238,7 @@ log_format roster_route_counts '${COUNTS_FORMAT}';
 {{.}}
 {{end}}
 {{- if ${returnsIds}}}
-${RETURN_ID_BY_DEFAULT}
+${RETURN_ID_BY_DEFAULT}${CHOOSE_COOKIE}
 {{- end}}${formatLogMaps(options)}
 {{- if $}}{{range .Upstreams}}{{if .Sticky}}
 {{- /* Only a failed connection moves a client: to the next instance on the ring, where it would be after a removal. */}}
@@ -249,6 +250,7 @@ upstream {{.Name}}.retry {
   hash $roster_session consistent;{{range .Servers}}
   server {{.Endpoint}} weight={{.Weight}} max_fails=1 fail_timeout=2s;{{end}}${noPool}
 }
+{{- else if .Canary}}${formatSides(pool)}
 {{- else}}
 upstream {{.Name}} { {{- template "upstream" .}}${pool}
 }
@@ -335,9 +337,11 @@ ${defaults.join('\n')}${formatUnderscores(' (not (in $overridden "underscores_in
 {{- with .Options.Cookie}} set $roster_cookie {{.}}; set $roster_session $cookie_{{.}};{{end}} }
 {{- .Options.Locations}}
 {{- else}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; }
-  location @{{$name}} { {{$settings}} proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
-  location @{{$name}}:stream { proxy_pass http://{{$name}}{{if .Strip}}$roster_uri{{end}}; }
+{{- $target := $name}}{{if and $ .Canary}}{{$target = "$roster_upstream"}}{{end}}
+  location @{{$name}} { {{$settings}} proxy_pass http://{{$target}}{{if .Strip}}$roster_uri{{end}}; }
+  location @{{$name}}:stream { proxy_pass http://{{$target}}{{if .Strip}}$roster_uri{{end}}; }
 {{- end}}
+{{- if $}}${CHOOSE_SIDE}{{end}}
 {{- end}}{{end}}
 {{- /* These schemes authenticate the connection, which another client must not inherit. */}}
   if ($http_authorization ~* "^(?:ntlm|negotiate) ") { set $roster_connection close; }

@@ -30,7 +30,7 @@ export function renameUpstreams(sites: readonly ProxySite<ProxyRoute>[]): ProxyS
  */
 const canPool = ({ exact }: ProxySite, { options }: SiteRoute): boolean => options === false || !options.https || exact;
 
-type Upstream = Pick<SiteRoute, 'name' | 'servers'> & { readonly sticky: boolean; readonly pooled: boolean };
+type Upstream = Pick<SiteRoute, 'name' | 'servers' | 'canary'> & { readonly sticky: boolean; readonly pooled: boolean };
 
 /** Routes that strip their path come first, because nginx searches for their upstreams on every request. */
 export function listUpstreams(sites: readonly ProxySite[]): Upstream[] {
@@ -41,6 +41,7 @@ export function listUpstreams(sites: readonly ProxySite[]): Upstream[] {
     .map(({ site, route }) => ({
       name: route.upstream,
       servers: route.servers,
+      canary: route.canary,
       sticky: route.options !== false && route.options.sticky,
       pooled: canPool(site, route),
     }));

@@ -18,6 +18,21 @@ export type SiteRouteOptions = {
   readonly isInvalid: boolean;
 };
 
+/** How a route's requests are split during a canary analysis. */
+export type RouteCanary = {
+  readonly servers: readonly RouteServer[];
+  readonly baseline: readonly RouteServer[];
+  /** A request goes to the canaries if it draws a lower number, or if its random hexadecimal ID starts with `drawPattern`. */
+  readonly threshold: number;
+  readonly drawPattern: string;
+  /** So does a request whose cookie of this name has the value `token`. */
+  readonly cookie: string;
+  readonly token: string;
+  /** Values of `Set-Cookie`. */
+  readonly pinCookie: string;
+  readonly unpinCookie: string;
+};
+
 export type SiteRoute = {
   readonly path: string;
   readonly pattern: string;
@@ -29,6 +44,8 @@ export type SiteRoute = {
   readonly weightedEndpoints: string;
   readonly name: string;
   readonly options: SiteRouteOptions | false;
+  /** Only for the built-in templates and their copies. */
+  readonly canary: RouteCanary | false;
 };
 
 export type RoutedSite = {

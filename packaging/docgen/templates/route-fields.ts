@@ -15,7 +15,7 @@ const SITE_FIELDS: Readonly<Record<keyof RoutedSite, string>> = {
   routes: 'The routes, in matching order. Can be empty for an assigned domain.',
 };
 
-const ROUTE_FIELDS: Readonly<Record<keyof SiteRoute, string>> = {
+const ROUTE_FIELDS: Readonly<Record<Exclude<keyof SiteRoute, 'canary'>, string>> = {
   path: 'The path, without a trailing slash, or `/`.',
   pattern: 'The path as a regular expression without anchors. Empty for `/`.',
   strip: 'True if the path must be removed from requests.',
