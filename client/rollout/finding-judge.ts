@@ -3,7 +3,7 @@ import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { formatReleaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease, type ReleaseRecord, wasEverStable } from '../../model/releases/release.ts';
 import { isSameVersion, type RolloutChange } from '../../model/rollouts/change.ts';
-import { isNewBlame } from '../../model/rollouts/instance.ts';
+import { type InstanceRolloutState, isNewBlame, type ValueSet } from '../../model/rollouts/instance.ts';
 import { readIfPermitted, type Store } from '../../model/store.ts';
 import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { ClientStore } from '../kv/model-store.ts';
@@ -24,18 +24,26 @@ export class FindingJudge {
     const state = this.#instance.getState();
     const { phase, trial } = state;
     if (trial?.version === undefined || phase.kind === 'returning' || !blame || !isNewBlame(state, blame)) return false;
-    const isExcused =
-      accepted.some((version) => isSameVersion(version, trial.version)) ||
-      (await isRollback(
-        new ClientStore(this.#client, options),
-        trial.previous?.change,
-        state.target.change ?? trial.version,
-      ));
+    const isExcused = await isTrialExcused(this.#client, state, accepted, options);
     // The finding may have been about a run that has ended meanwhile, or predate this one's health.
     if (this.#instance.getState() === state)
       this.#instance.dispatch(isExcused ? { kind: 'excused' } : { kind: 'blamed', ...blame });
     return true;
   }
+}
+
+/** Whether failing requests do not count against the last move, because it is a rollback, or an operator has accepted it. */
+export async function isTrialExcused(
+  client: EtcdClient,
+  { trial, target }: InstanceRolloutState<ValueSet>,
+  accepted: GroupSnapshot['accepted'],
+  options: CallOptions,
+): Promise<boolean> {
+  if (trial?.version === undefined) return false;
+  return (
+    accepted.some((version) => isSameVersion(version, trial.version)) ||
+    isRollback(new ClientStore(client, options), trial.previous?.change, target.change ?? trial.version)
+  );
 }
 
 /** Whether a release that is new in `to` republishes one that was once stable. */

@@ -26,6 +26,7 @@ import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
 import type { CoordinatedInstance } from './coordinated-instance.ts';
 import { Coordinator, type WakeCondition } from './coordinator.ts';
 import { recordCrash } from './crash-record.ts';
+import { isTrialExcused } from './finding-judge.ts';
 import { GroupKeys, toSingleKeyRange } from './group-keys.ts';
 import { GroupReader, type GroupSnapshot, type RegisteredName, type Visibility } from './group-reader.ts';
 import { GroupStore } from './group-store.ts';
@@ -35,6 +36,7 @@ import { type Offer, type RolloutValues, readChange, toValues } from './offer.ts
 import { type OutputSource, VersionOutputs } from './outputs.ts';
 import { areStampsCurrent } from './stamps.ts';
 import { logTransition } from './transition-log.ts';
+import { TurnAnalysis } from './turn-analysis.ts';
 import { TURN_TTL_SECONDS } from './turn-lease.ts';
 
 /** Maximum time that the store can delay the start of an application whose host has kept values. */
@@ -63,7 +65,7 @@ export interface RolloutOptions {
   /** Set if the application calls {@link Rollout.noteDrained}. Otherwise, overrides are matched by name. */
   readonly reportsDrains?: boolean | undefined;
   /**
-   * Lets the load balancers' findings halt a rollout. The application must renew this registration in every restart, so
+   * Lets canary analyses and findings halt a rollout. The application must renew this registration in every restart, so
    * that the requests that fail while it is down do not count against it.
    */
   readonly registration?: RegisteredName | undefined;
@@ -98,6 +100,7 @@ export class Rollout<T> {
   readonly #store: GroupStore;
   readonly #coordinator: Coordinator;
   readonly #membership: RolloutMembership;
+  readonly #analysis: TurnAnalysis | undefined;
   readonly #tracker = new FreshnessTracker();
   readonly #stop = new AbortController();
   #wakeController = new AbortController();
@@ -133,6 +136,12 @@ export class Rollout<T> {
     this.#reader = new GroupReader(client, keys, { id, instance, prefixes, overrideName, registration });
     this.#store = new GroupStore(client, keys, id);
     this.#membership = new RolloutMembership(client, this.#name, prefixes, instance);
+    this.#analysis =
+      registration &&
+      new TurnAnalysis(client, registration, {
+        log: options.log,
+        onVerdict: (blame) => (blame ? this.#dispatch({ kind: 'blamed', ...blame }) : this.#scheduleTick()),
+      });
     const self: CoordinatedInstance = {
       name: instance,
       policy,
@@ -270,6 +279,7 @@ export class Rollout<T> {
     this.#awaitsHealth = false;
     this.#visibility = { unpausable: group.unpausable, readsFindings: group.readsFindings };
     await this.#followRecord(group, call);
+    await this.#startAnalysis(group, call);
     const wait = await this.#coordinator.reconcile(group, call);
     this.#busyPasses = wait === undefined && group.turnCount === this.#turnCount ? this.#busyPasses + 1 : 0;
     this.#turnCount = group.turnCount;
@@ -289,6 +299,13 @@ export class Rollout<T> {
     const halt = record.halt ?? (change && findSharedHalt(group, change));
     const isForced = group.forced.some((version) => isSameVersion(version, findNewest(record)));
     this.#dispatch({ kind: 'read', outlook: { ...record, ...outputs, halt, isForced } }, false);
+  }
+
+  async #startAnalysis({ accepted }: GroupSnapshot, call: CallOptions): Promise<void> {
+    if (!this.#analysis?.isDue(this.state)) return;
+    const { phase } = this.state;
+    const isExcused = await isTrialExcused(this.#client, this.state, accepted, call);
+    if (phase === this.state.phase && !call.signal?.aborted) this.#analysis.start(this.state, isExcused);
   }
 
   async #stampOffer(call: CallOptions): Promise<void> {
@@ -350,6 +367,7 @@ export class Rollout<T> {
     const state = transition(previous, event, policy, performance.now());
     this.#state = state;
     if (this.#stop.signal.aborted) return;
+    this.#analysis?.follow(state);
     this.#scheduleTick();
     if (state === previous) return;
     logTransition(log, this.#name, previous, state);
@@ -368,7 +386,8 @@ export class Rollout<T> {
   }
 
   #tick(): void {
-    if (this.state.health.kind !== 'healthy' || !this.#options.isHealthInDoubt?.()) this.#dispatch({ kind: 'tick' });
+    const isInDoubt = this.#analysis?.isPending || this.#options.isHealthInDoubt?.();
+    if (this.state.health.kind !== 'healthy' || !isInDoubt) this.#dispatch({ kind: 'tick' });
   }
 
   #recordBlockage(blockage: Blockage | undefined): void {
@@ -420,6 +439,7 @@ export class Rollout<T> {
     const left = this.#coordinator.leave(isStopped, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {
       // The leases will expire on their own.
     });
-    await Promise.all([left, withTimeout(left, CALL_TIMEOUT_MS / 4).then(() => this.#membership.close())]);
+    const closed = withTimeout(left, CALL_TIMEOUT_MS / 4).then(() => this.#membership.close());
+    await Promise.all([left, closed, this.#analysis?.close()]);
   }
 }

@@ -21,7 +21,7 @@ export const LAYERS: Record<string, readonly string[]> = {
     'etcd mirror',
     'enrollment history live presence',
     'catalog registration secrets',
-    'certificates config',
+    'analysis certificates config',
     'recipes rollout',
     'app browser flags',
     'index.ts',

@@ -14,7 +14,8 @@ import { type HandWrittenProxy, startHandWrittenProxy } from './hand-written-pro
 
 const REQUESTS_PER_SECOND = byTier({ ci: 50, soak: 200 });
 const SITE = 'web.test';
-const HALT_MS_MAX = 15_000;
+/** A canary analysis first sends too few requests to show these failures. */
+const HALT_MS_MAX = 45_000;
 
 interface Rig {
   readonly store: RunningRoster;
@@ -108,4 +109,24 @@ describe.for(SETUPS)('%s', { ...CONCURRENT_TEST_OPTIONS, concurrent: TIER === 'c
       if (TIER === 'soak') expect(elapsedMs).toBeLessThan(HALT_MS_MAX);
     },
   );
+});
+
+it('halts a release whose requests hang, by its canary analysis', CONCURRENT_TEST_OPTIONS, async (context) => {
+  const store = await startRoster();
+  const fleet = await Fleet.start(context, Promise.resolve(store));
+  await fleet.publishOk('good');
+  fleet.setFault('bad', 'stalling');
+  await fleet.add('registrator exec', 2, { flags: ['--route', SITE, '--check-http', '/pool'] });
+  await fleet.waitUntilServing('good');
+  const [[, build]] = selectBuilds(['nginx']) as [[string, Build]];
+  const port = await generated(build)({ store, fleet, context }, 'lb1');
+  await Promise.all([fleet.waitUntilSettled(), fleet.waitForReports()]);
+  const stop = startTraffic('127.0.0.1', port, { site: SITE, perSecond: 20 });
+  context.onTestFinished(async () => void (await stop()));
+  await waitUntil(async () => expect(await fleet.ctlOk('route list --traffic')).toMatch(/ 2\/2 +\d\d /));
+
+  const { code, stderr } = await fleet.publish('bad', '--wait');
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/after 0 of 2 .* returned to its previous values/s)]);
+  expect(fleet.listInstancesByEvent('bad')).toHaveLength(1);
+  expect(await fleet.ctlOk('events')).toContain('Rejected the new instances of web');
 });
