@@ -102,6 +102,10 @@ export const ROSTER_GROUPS: readonly CommandGroup[] = [
     load: async () => (await import('../commands/history/history.ts')).addHistoryCommand,
   },
   {
+    commands: { deploy: 'Replaces the containers of a Compose service on this host' },
+    load: async () => (await import('../commands/deploy/command.ts')).addDeployCommand,
+  },
+  {
     commands: { events: 'Shows what happened to services, releases, routes and keys' },
     load: async () => (await import('../commands/events/events.ts')).addEventsCommand,
   },

@@ -5,7 +5,7 @@ import type { CommandGroup } from './command-group.ts';
 
 /** Command names by heading, starting with the tasks that most users need. */
 const COMMANDS_BY_TASK: Readonly<Record<string, readonly string[]>> = {
-  'Services and routes': ['service', 'node', 'route', 'certificate', 'failing', 'events'],
+  'Services and routes': ['service', 'deploy', 'node', 'route', 'certificate', 'failing', 'events'],
   Configuration: ['config', 'apply', 'diff', 'history', 'restore'],
   Keys: ['get', 'put', 'del', 'watch', 'du', 'export', 'import', 'txn', 'lease', 'lock', 'elect'],
   'Access control': ['login', 'logout', 'context', 'token', 'user', 'role', 'auth'],

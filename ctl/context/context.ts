@@ -120,7 +120,7 @@ export class Context {
   #Client: typeof Client | undefined;
   #client: Client | undefined;
   #reason = '';
-  readonly #printedWarnings = new Set<string>();
+  #printedWarnings = new Set<string>();
   readonly #outputClosed = new AbortController();
 
   constructor(io: Io, afterDashes?: readonly string[]) {
@@ -148,6 +148,16 @@ export class Context {
   get client(): Client {
     this.#client ??= this.createClient();
     return this.#client;
+  }
+
+  /** Returns a context for one step of the command, which `signal` interrupts instead of the user. */
+  withSignal(signal: AbortSignal): Context {
+    const step = new Context({ ...this.io, signal }, this.argsAfterDashes);
+    step.#globals = this.#globals;
+    step.#client = this.client;
+    step.#reason = this.#reason;
+    step.#printedWarnings = this.#printedWarnings;
+    return step;
   }
 
   /** Creates an additional client, which the caller must close. */

@@ -41,7 +41,7 @@ describe.each([
     help: (await rosterctl(['--help'])).stdout,
     commands: listCommandNames([...V3_GROUPS, ...ROSTER_GROUPS]),
     example: 'rosterctl service list',
-    first: ['service', 'node', 'route', 'certificate', 'failing', 'events', 'config'],
+    first: ['service', 'deploy', 'node', 'route', 'certificate', 'failing', 'events', 'config'],
     last: ['alarm', 'compaction', 'defrag', 'move-leader', 'downgrade', 'hashkv', 'check', 'make-mirror'],
   },
 ])('$program --help', ({ program, help, commands, example, first, last }) => {

@@ -17,7 +17,7 @@ it('the code paths in docs/architecture.md reference only files that exist', () 
         return files.map((file) => join(dir!, file));
       }),
   );
-  expect(codePaths).toHaveLength(13);
+  expect(codePaths).toHaveLength(14);
   for (const files of codePaths) expect(files.length).toBeGreaterThan(5);
   expect(codePaths.flat().filter((file) => !existsSync(join(root, file)))).toEqual([]);
 });

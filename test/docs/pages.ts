@@ -54,11 +54,11 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
     startsWith: 'roster init agent',
     reason: 'test/packaging/booted.test.ts runs init, and test/e2e/routes/containers.test.ts the labeled containers',
   })),
-  {
+  ...['rosterctl deploy', 'rosterctl service canary'].map((startsWith) => ({
     page: 'docs/replace-containers.md',
-    startsWith: './deploy.sh',
-    reason: 'test/e2e/routes/containers.test.ts runs it',
-  },
+    startsWith,
+    reason: 'test/e2e/routes/containers.test.ts and canaries.test.ts run it',
+  })),
   ...['--proxy-upstream-ca', '--https-redirect', '--trusted-proxies'].map((flag) => ({
     page: 'docs/route-options.md',
     startsWith: `roster init renderer --proxy haproxy ${flag}`,

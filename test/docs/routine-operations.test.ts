@@ -2,7 +2,6 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { PROXY_NAMES, type ProxyName } from '../../confd/proxies/proxies.ts';
 import { hasCommit } from '../e2e/cluster/releases.ts';
@@ -17,7 +16,6 @@ import { WAIT_TIMEOUT_MS } from '../support/timeouts.ts';
 import { parseCommandBlocks, readPage } from './pages.ts';
 
 const POLL_OPTIONS = { timeout: WAIT_TIMEOUT_MS, interval: 250 };
-const DEPLOY_SCRIPT = fileURLToPath(new URL('../../examples/routes/deploy.sh', import.meta.url));
 const MEMBER = '10.0.0.1';
 const BALANCERS: Record<ProxyName, string> = { caddy: '10.0.0.4', nginx: '10.0.0.5', haproxy: '10.0.0.6' };
 const [HOST, OTHER_HOST] = ['10.0.0.7', '10.0.0.8'] as const;
@@ -186,7 +184,6 @@ describe.skipIf(!canRun)('routine operations', () => {
       await Promise.all(ALL_HOSTS.map((address) => run(address, 'dpkg --install /opt/program/old.deb')));
     }
     cpSync(findPeer('docker-compose')!, join(hosts.sharedDir, 'docker-compose'), { dereference: true });
-    cpSync(DEPLOY_SCRIPT, join(hosts.sharedDir, 'deploy.sh'));
     await run(MEMBER, `roster init member --address ${MEMBER}; systemctl enable --now roster`);
     const initRenderer = findCommand('docs/routes.md', 'roster init renderer');
     await Promise.all([
@@ -244,7 +241,7 @@ describe.skipIf(!canRun)('routine operations', () => {
         network_mode: 'bridge',
       };
       const project = { name: 'site', services: { web: { ...shop, environment: { NAME: version } } } };
-      return run(HOST, `echo '${JSON.stringify(project)}' > compose.yaml; /opt/program/deploy.sh web`);
+      return run(HOST, `echo '${JSON.stringify(project)}' > compose.yaml; rosterctl deploy web`);
     };
     const answers = await underLoad('deploys', async () => {
       await deploy('v1');

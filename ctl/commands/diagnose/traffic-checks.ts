@@ -8,7 +8,7 @@ import { listGrants } from '../../../model/access/presets.ts';
 import { type LoadBalancer, listLoadBalancers } from '../../../model/fleet/load-balancers.ts';
 import type { ReportedFile } from '../../../model/fleet/route-renderers.ts';
 import type { Traffic } from '../../../model/fleet/traffic.ts';
-import { TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
+import { ANALYSES_PREFIX, TRAFFIC_PREFIX } from '../../../model/traffic/prefix.ts';
 import type { Context } from '../../context/context.ts';
 import { formatScopeFlags, inferScope } from '../../etcdctl/v3/preset-scope.ts';
 import { formatPresetRole } from '../../etcdctl/v3/preset-user.ts';
@@ -95,7 +95,10 @@ async function checkReader({ client, call }: Context, user: string): Promise<Not
     .map(({ prefix }) => prefix)
     .filter((prefix) => prefix.startsWith(TRAFFIC_PREFIX) && !mayRead(granted, prefix));
   if (missing.length === 0) return [];
-  const text = `user ${user} cannot read ${formatNameList(missing)}, so failing requests do not halt its rollouts`;
+  const effect = missing.every((prefix) => prefix.startsWith(ANALYSES_PREFIX))
+    ? 'its rollouts get no canary analysis'
+    : 'failing requests do not halt its rollouts';
+  const text = `user ${user} cannot read ${formatNameList(missing)}, so ${effect}`;
   // Without the scope flags, the command would extend the role to all services and nodes.
   const command = ['rosterctl user add', quoteShellWord(user), '--preset agent', ...formatScopeFlags(scope)];
   return [

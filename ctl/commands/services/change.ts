@@ -130,24 +130,36 @@ export const createWeightChange = (weight: number | undefined): OverrideChange =
 });
 
 /** Writes overrides for `targets` and waits for them to take effect. */
-export async function applyChange(
+export async function commitChange(
   context: Context,
   targets: readonly TargetInstance[],
   change: OverrideChange,
   flags: ChangeFlags,
-): Promise<void> {
+): Promise<Outcome & { written: readonly OverrideResult[] }> {
   const guard = change.stopsTraffic ? () => checkRemaining(context, targets, flags) : undefined;
   const written = await writeOverrides(context, targets, change.edit, guard);
   if (!written.some(({ isChanged }) => isChanged)) change.rejectUnchanged?.(written);
   const affected = written.filter(change.affects);
   // Instances that were already in maintenance may still appear in a rendered file.
-  const { files, duplicates } = await waitUntilApplied(context, flags.wait ? written : affected, change, flags).catch(
+  const outcome = await waitUntilApplied(context, flags.wait ? written : affected, change, flags).catch(
     (error: unknown) => {
       if (error instanceof CommandError)
         error.hint = 'the override is saved; "rosterctl service explain" shows its effect';
       throw error;
     },
   );
+  return { ...outcome, written };
+}
+
+/** Like {@link commitChange}, but also prints the result. */
+export async function applyChange(
+  context: Context,
+  targets: readonly TargetInstance[],
+  change: OverrideChange,
+  flags: ChangeFlags,
+): Promise<void> {
+  const { written, files, duplicates } = await commitChange(context, targets, change, flags);
+  const affected = written.filter(change.affects);
   for (const [address, others] of groupBy(duplicates, formatEndpoint)) {
     const ids = formatNameList([...new Set(others.map(({ id }) => id))]);
     context.warn(`Warning: ${sanitizeForTerminal(address)} may still receive traffic: it is also registered as ${ids}`);
@@ -196,7 +208,7 @@ interface Outcome {
   readonly duplicates: readonly Instance[];
 }
 
-async function waitUntilApplied(
+export async function waitUntilApplied(
   context: Context,
   targets: readonly InstanceName[],
   change: OverrideChange,

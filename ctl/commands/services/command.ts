@@ -1,6 +1,7 @@
 /** Defines the `service` subcommands and their flags. */
 
 import type { Command } from 'commander';
+import { formatDuration } from '../../../lib/flags/duration.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
 import { isFormerId } from '../../../model/services/former-id.ts';
@@ -18,6 +19,7 @@ import {
   type OverrideChange,
   RESUME_CHANGE,
 } from './change.ts';
+import { analyzeCommand } from './canary.ts';
 import { explainService } from './explain.ts';
 import {
   addSubcommand,
@@ -36,7 +38,7 @@ import { warnIfLastServing } from './remaining.ts';
 import { type SelectFlags, selectForResume, selectInstances } from './select.ts';
 import { getService, listServices, type ShowFlags } from './show.ts';
 import { type ServiceWaitFlags, waitForService } from './wait.ts';
-import { createTimeoutOption } from './wait-until.ts';
+import { createTimeoutOption, WAIT_TIMEOUT_MS } from './wait-until.ts';
 import { watchService } from './watch.ts';
 
 type Flags = SelectFlags & ChangeFlags;
@@ -80,6 +82,20 @@ export function addServiceCommand(program: Command, context: Context): void {
     .option('--rendered', 'also wait until every renderer has applied the current instances')
     .addOption(createTimeoutOption())
     .action((name: string, ids: string[], flags: ServiceWaitFlags) => waitForService(context, name, ids, flags));
+  service
+    .command('canary <name> <command...>')
+    .usage('[options] <name> -- <command...>')
+    .description('Runs a command that starts new instances, and judges them by real requests')
+    .addOption(
+      createTimeoutOption(`how long they may take to become healthy (default: ${formatDuration(WAIT_TIMEOUT_MS)})`),
+    )
+    .addHelpText(
+      'after',
+      `\nIf the new instances are clearly worse than the others, stops the command,\ndrains them and exits with code 1.${formatExample('canary web -- systemctl restart web@1')}`,
+    )
+    .action((name: string, command: [string, ...string[]], { timeout }: { timeout?: number }) =>
+      analyzeCommand(context, name, command, timeout),
+    );
   addSubcommand(
     service,
     'explain <name> [id]',

@@ -70,7 +70,7 @@ function listDrained(view: FleetView, targets: readonly InstanceName[]): Instanc
   });
 }
 
-function findLongestTimeout({ routes }: Instance): number {
+export function findLongestTimeout({ routes }: Instance): number {
   const timeouts = parseDeclaredRoutes(routes).routes.map(({ options }) => options?.timeoutMs || DEFAULT_TIMEOUT_MS);
   return timeouts.length === 0 ? DEFAULT_TIMEOUT_MS : Math.max(...timeouts);
 }

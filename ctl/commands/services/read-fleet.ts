@@ -46,6 +46,8 @@ export interface FleetReadScope extends PrefixFlags {
   readonly required: readonly Source[];
   /** Sources for which a missing permission is only a warning. */
   readonly optional?: readonly Source[];
+  /** Omits those warnings, for a command that does not show what it has read. */
+  readonly isQuiet?: boolean;
 }
 
 export type StoredFleetRecord = FleetRecord & { readonly pair: KeyValue; readonly created: number };
@@ -110,7 +112,7 @@ export function buildView(
 
 export async function readFleet(context: Context, scope: FleetReadScope): Promise<FleetView> {
   const result = await readSources(context, scope);
-  warnIfIncomplete(context, result);
+  if (!scope.isQuiet) warnIfIncomplete(context, result);
   return buildView(result, scope);
 }
 

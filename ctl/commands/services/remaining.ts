@@ -31,6 +31,11 @@ export interface RemainingFlags extends PrefixFlags {
   readonly force?: boolean;
 }
 
+/** The change would leave too few instances. */
+export class LastInstanceError extends CommandError {
+  override name = 'LastInstanceError';
+}
+
 export function warnIfLastServing(context: Context, service: ServiceStatus, targets: readonly InstanceName[]): void {
   if (!removesLastServing(service.instances, targets)) return;
   context.warn(
@@ -97,14 +102,14 @@ function checkMinRemaining(view: FleetView, name: string, remaining: number, min
   if (unread.length > 0)
     throw new CommandError(`permission denied: the user needs read permission on ${formatNameList(unread)}`);
   if (remaining >= minRemaining) return;
-  throw new CommandError(
+  throw new LastInstanceError(
     `service ${quote(name)} would keep ${formatQuantity(remaining, 'healthy instance')}, but --min-remaining is ${minRemaining}`,
   );
 }
 
 function createLastInstanceError(kind: 'service' | 'route', names: readonly string[]): CommandError {
   const subject = `${kind}${names.length === 1 ? '' : 's'} ${formatNameList(names.map(quote))}`;
-  const error = new CommandError(`${subject} would have no serving instance left`);
+  const error = new LastInstanceError(`${subject} would have no serving instance left`);
   error.hint = 'start or resume another instance first, or add --force to accept the outage';
   return error;
 }

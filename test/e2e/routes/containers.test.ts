@@ -15,6 +15,7 @@ import { ComposeProject } from './compose-project.ts';
 
 const HOSTS = ['host1', 'host2'];
 const REQUEST_PAUSE_MS = 10;
+const ONE = ['--replicas=1'];
 const [dockerd, busybox] = [findPeer('dockerd'), findPeer('busybox')];
 const canRun = [dockerd, busybox, ...PROXY_NAMES.map((proxy) => findPeer(proxy))].every((found) => found !== undefined);
 
@@ -109,9 +110,9 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
     for (const { api } of engines.values()) await api('DELETE', '/containers/new?force=1');
   });
 
-  describe('examples/routes/deploy.sh', () => {
+  describe('rosterctl deploy', () => {
     const createProject = (context: TestContext, service: string): Promise<ComposeProject> => {
-      const { 'docker-compose': plugin } = requirePeers(context, 'docker', 'docker-compose', 'jq');
+      const { 'docker-compose': plugin } = requirePeers(context, 'docker', 'docker-compose');
       return ComposeProject.create({ service, plugin, engine: engines.get('host1')!, endpoint: store.endpoint });
     };
     const listDrains = (service: string): Promise<string> =>
@@ -147,11 +148,11 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
 
       const answers = await collectAnswers('web', 'v2', async () => {
         const old = await project.listContainers();
-        await expect(project.deploy('broken', { TIMEOUT: '2s' })).rejects.toThrow(/timed out after 2s.*Deploy failed/s);
-        await expect(project.deploy('misspelled', { REPLICAS: '1' })).rejects.toThrow(/unknown option.*Deploy failed/s);
+        await expect(project.deploy('broken', ['--timeout=2s'])).rejects.toThrow(/Removing .*timed out after 2s/s);
+        await expect(project.deploy('misspelled', ONE)).rejects.toThrow(/Removing .*unknown option/s);
         expect(await project.listContainers()).toEqual(old);
         expect(await listDrains('web')).toBe('');
-        await project.deploy('v2');
+        await project.deploy('v2', ['--skip-analysis']);
       });
       expect(answers).toEqual(['host2/dep-web-1', 'host2/dep-web-3', 'v1', 'v2']);
       expect(await project.listVersions()).toEqual(['v2 running', 'v2 running']);
@@ -160,28 +161,28 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
 
     it('rolls back a first deploy, but keeps new containers that are the last to serve', async (context) => {
       const project = await createProject(context, 'solo');
-      await expect(project.deploy('misspelled', { REPLICAS: '1' })).rejects.toThrow('Deploy failed');
+      await expect(project.deploy('misspelled', ONE)).rejects.toThrow('routes that are not served');
       expect(await project.listVersions()).toEqual(['']);
-      await project.deploy('v1', { REPLICAS: '1' });
+      await project.deploy('v1', ONE);
       await ctl('service maintenance solo --all');
-      await expect(project.deploy('misspelled', { REPLICAS: '1' })).rejects.toThrow('Kept the new containers');
+      await expect(project.deploy('misspelled', ONE)).rejects.toThrow('Kept the new containers');
       expect(await project.listVersions()).toEqual(['misspelled running', 'v1 running']);
     });
 
     it('covers every port, and drops a route or a name only on request', async (context) => {
       const project = await createProject(context, 'multi');
-      const deploy = (version: string, labels: object, DROP_ROUTES = '0') => {
+      const deploy = (version: string, labels: object, ...flags: string[]) => {
         const all = { version, 'roster.name': 'multi', 'roster.8081.route': 'two.localhost', ...labels };
         const ports = ['127.0.0.1::8080', '127.0.0.1::8081'];
-        return project.deploy(version, { REPLICAS: '1', DROP_ROUTES }, { labels: all, ports });
+        return project.deploy(version, [...ONE, ...flags], { labels: all, ports });
       };
       await deploy('v1', { 'roster.8080.route': 'one.localhost' });
       await expect(deploy('v2', { 'roster.name': 'other' })).rejects.toThrow(/as other-8080 .* not as multi-8080/);
-      await expect(deploy('v2', {})).rejects.toThrow(/"one.localhost" would have no serving instance.*DROP_ROUTES=1/s);
+      await expect(deploy('v2', {})).rejects.toThrow(/"one.localhost" would have no serving instance.*--drop-routes/s);
       expect(await project.listVersions()).toEqual(['v1 running', 'v2 running']);
-      await deploy('v3', {}, '1');
+      await deploy('v3', {}, '--drop-routes');
       expect(await project.listVersions()).toEqual(['v3 running']);
-      const renamed = ['v4', { 'roster.name': 'other' }, '1'] as const;
+      const renamed = ['v4', { 'roster.name': 'other' }, '--drop-routes'] as const;
       for (const _attempt of [1, 2])
         await expect(deploy(...renamed)).rejects.toThrow('rosterctl route move two.localhost other-8081');
       await ctl('route move two.localhost other-8081');
@@ -190,15 +191,39 @@ describe.skipIf(!canRun || findDockerSkipReason() !== undefined)('on two hosts',
       expect((await listDrains('multi-8080')) + (await listDrains('multi-8081'))).toBe('');
     });
 
+    it('rejects containers that fail real requests, and shows their log', async (context) => {
+      const project = await createProject(context, 'faulty');
+      await project.deploy('v1');
+      const old = await project.listContainers();
+      const script = `trap 'exit 0' TERM; /bin/busybox mkdir -p /www/cgi-bin; echo 'no database' >&2
+        printf '#!/bin/sh\\necho "Status: 500 Error"; echo' > /www/cgi-bin/index.cgi; /bin/busybox chmod +x /www/cgi-bin/index.cgi
+        /bin/busybox httpd -f -p 8080 -h /www & wait`;
+      const overrides = { command: ['/bin/sh', '-c', script], healthcheck: { test: 'exit 0', interval: '1s' } };
+      const answers = await collectAnswers('faulty', 'v1', async () => {
+        await expect.poll(() => ctl('route list faulty --traffic')).toMatch(/ 2\/2 +[1-9]/);
+        await expect(project.deploy('v2', [], overrides)).rejects.toThrow(
+          /End of the log of dep-faulty-3:\n {2}no database\n.*rejected "faulty": the new instances failed 100%/s,
+        );
+      });
+      expect(answers).toEqual(['status 500', 'v1']);
+      expect(await project.listContainers()).toEqual(old);
+      expect(await listDrains('faulty')).toBe('');
+    });
+
     it('can be interrupted at each step and run again', SOAK_ONLY, async (context) => {
       const project = await createProject(context, 'api');
+      const interrupt = async (signal: NodeJS.Signals, step: string, flags: string[] = []): Promise<void> => {
+        const running = project.startDeploy(flags);
+        running.child.stderr!.on('data', (text) => String(text).includes(step) && running.child.kill(signal));
+        await expect(running).rejects.toThrow(step);
+      };
       await project.deploy('v1');
+      await project.define('v2');
       const answers = await collectAnswers('api', 'v2', async () => {
-        await expect(project.deploy('v2', { SIGNAL: 'TERM', SIGNAL_AFTER: 'wait' })).rejects.toThrow('Deploy failed');
-        expect(await project.listVersions()).toEqual(['v1 running', 'v1 running']);
-        for (const step of [{ SIGNAL_AFTER: 'wait' }, { SIGNAL_AFTER: 'drain' }, { SIGNAL_BEFORE: 'resume' }])
-          await expect(project.deploy('v2', { SIGNAL: 'KILL', ...step })).rejects.toMatchObject({ signal: 'SIGKILL' });
-        await project.deploy('v2');
+        await interrupt('SIGTERM', 'Analyzing');
+        await interrupt('SIGKILL', 'Analyzing');
+        await interrupt('SIGKILL', 'Draining', ['--skip-analysis']);
+        expect(await project.deploy('v2')).toContain('Deployed api.');
       });
       expect(answers).toEqual(['v1', 'v2']);
       expect(await project.listVersions()).toEqual(['v2 running', 'v2 running']);
