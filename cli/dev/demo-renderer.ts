@@ -28,13 +28,16 @@ export async function runDemoRenderer(
   const renderer = new Renderer(client, { confDir, log, publisher, services, hooks });
   // A resource's `counts_file` would reject some valid values of $TMPDIR.
   const source: TrafficSource = {
-    proxies: countsFile === undefined ? [] : [{ proxy: 'nginx', path: countsFile, listServices: () => [] }],
+    proxies:
+      countsFile === undefined
+        ? []
+        : [{ proxy: 'nginx', path: countsFile, listServices: () => [], canSplit: () => true }],
     get catalog() {
       return renderer.catalog;
     },
   };
   const monitor = new TrafficMonitor(source, log, traffic);
-  traffic.follow(() => renderer.catalog?.routes.table, monitor);
+  traffic.follow(source, monitor);
   try {
     await renderer.run({ mode: 'watch', intervalMs: RECONCILE_INTERVAL_MS }, signal);
   } finally {

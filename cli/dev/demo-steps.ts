@@ -12,6 +12,8 @@ export interface StepOptions {
   readonly consulPort: number;
   /** The rendered upstream file. */
   readonly upstreamsFile: string;
+  readonly brokenDefinition: string;
+  readonly servicesDir: string;
   readonly services: readonly DemoService[];
   /** The gRPC client; undefined if the gRPC packages are not installed. */
   readonly grpcClient: string | undefined;
@@ -20,7 +22,8 @@ export interface StepOptions {
 type Step = readonly [title: string, ...commands: string[]];
 
 /** Prints explanations on separate lines, because interactive zsh does not accept inline comments. */
-export function formatSteps({ url, consulPort, upstreamsFile, services, grpcClient }: StepOptions): string {
+export function formatSteps(options: StepOptions): string {
+  const { url, consulPort, upstreamsFile, brokenDefinition, servicesDir, services, grpcClient } = options;
   const [first, second] = services as readonly [DemoService, DemoService];
   const callBoth = `curl 127.0.0.1:${first.port} 127.0.0.1:${second.port}`;
   const rosterctl = [...findRosterctl(), '--endpoints', new URL(url).host].map(quoteShellWord).join(' ');
@@ -32,8 +35,13 @@ export function formatSteps({ url, consulPort, upstreamsFile, services, grpcClie
       'rosterctl route list',
     ],
     [
-      'Publish a release that passes its health check but fails requests with 500.\n' +
-        '   In 10 to 30 seconds, those failures halt the rollout at the first instance.',
+      'Deploy a build that passes its health check but fails requests with 500.\n' +
+        '   It gets about one request a second, and is rejected within half a minute.',
+      `rosterctl service canary orders -- \\\n       cp ${[brokenDefinition, servicesDir].map(quoteShellWord).join(' ')}`,
+    ],
+    [
+      'Publish a configuration that fails in the same way.\n' +
+        '   Its failures halt the rollout at the first instance.',
       `rosterctl config publish ${ORDERS_CONFIG_PREFIX} pool=0 -m "Shrink the pool" --wait`,
     ],
     ['See the halt in the console, and then roll back.', `rosterctl config rollback ${ORDERS_CONFIG_PREFIX}`],

@@ -4,6 +4,7 @@
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { Agent, get } from 'node:http';
+import { DRAW_RANGE } from '../../confd/routes/canary-view.ts';
 import { sleep } from '../../lib/async/wait.ts';
 
 /** Enough for a finding within the minimum of ten seconds. */
@@ -12,7 +13,7 @@ const TIMEOUT_MS = 2_000;
 
 export interface TrafficOptions {
   readonly route: string;
-  /** Each line has a route, followed by its endpoints. */
+  /** Each line has a route, followed by its endpoints. A line for its canaries has their threshold too. */
   readonly routesFile: string;
   readonly countsFile: string;
 }
@@ -24,7 +25,7 @@ export async function sendTraffic(
 ): Promise<void> {
   const agent = new Agent({ keepAlive: true });
   for (let turn = 0; !signal.aborted; turn++) {
-    const ports = readPorts(routesFile, route);
+    const ports = chooseSide(readLines(routesFile), route);
     const port = ports[turn % ports.length];
     if (port !== undefined) {
       const startMs = performance.now();
@@ -39,11 +40,17 @@ export async function sendTraffic(
   agent.destroy();
 }
 
-/** Ignores other addresses, so that the demo never sends a request to another host. */
-function readPorts(routesFile: string, route: string): number[] {
-  const line = readLines(routesFile).find((each) => each.startsWith(`${route} `)) ?? '';
-  return [...line.matchAll(/ 127\.0\.0\.1:(\d+)/g)].map(([, port]) => Number(port));
+function chooseSide(lines: readonly string[], route: string): number[] {
+  const findLine = (name: string): string => lines.find((each) => each.startsWith(`${name} `)) ?? '';
+  const split = findLine(`canary:${route}`);
+  const canaries = listPorts(split);
+  if (Math.random() * DRAW_RANGE < Number(split.split(' ')[1])) return canaries;
+  return listPorts(findLine(route)).filter((port) => !canaries.includes(port));
 }
+
+/** Ignores other addresses, so that the demo never sends a request to another host. */
+const listPorts = (line: string): number[] =>
+  [...line.matchAll(/ 127\.0\.0\.1:(\d+)/g)].map(([, port]) => Number(port));
 
 function readLines(path: string): string[] {
   try {

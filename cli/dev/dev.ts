@@ -17,6 +17,7 @@ import type { ServiceChange } from '../../registrator/service/service.ts';
 import { createLogger } from '../../server/config/log.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { startServer } from '../../server/programs/serve/serve.ts';
+import { startBrokenBuild } from './broken-build.ts';
 import { startDemoAgent, startSampleAgent } from './demo-agent.ts';
 import { buildClientOptions, publishReleases } from './demo-config.ts';
 import { startDemoGrpc } from './demo-grpc.ts';
@@ -95,6 +96,8 @@ async function start(signal: AbortSignal, print: PrintLine, closers: (() => Prom
   });
   closers.push(() => Promise.all(orders.map(({ close }) => close())));
 
+  closers.push(await startBrokenBuild(workspace.brokenDefinition));
+
   const demo = new DemoServices(SERVICES, url, {
     onExit: (name) => logEvent(`process exited      ${name}`),
     onGreeting: (name, greeting) =>
@@ -143,9 +146,8 @@ async function start(signal: AbortSignal, print: PrintLine, closers: (() => Prom
   // Suggests commands only once the first services are in the rendered file.
   await Promise.race([firstServices, waitForAbort(signal)]);
   if (signal.aborted) return;
-  const { upstreamsFile } = workspace;
   print(
-    `\n${formatSteps({ url, consulPort: apiPort, upstreamsFile, services: demo.list(), grpcClient: grpc?.scriptPath })}\n`,
+    `\n${formatSteps({ ...workspace, url, consulPort: apiPort, services: demo.list(), grpcClient: grpc?.scriptPath })}\n`,
   );
   if (process.stdin.isTTY) print('In this terminal, press 1 or 2 to stop or restart web-1 or web-2.');
   print(`Open the console at ${url}/console/\n`);

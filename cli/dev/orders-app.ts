@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { startListening } from '../../lib/net/listen.ts';
 
 export const HEALTH_PATH = '/health';
-const CONNECTIONS_MAX = 100;
+export const CONNECTIONS_MAX = 100;
 const PARENT_CHECK_INTERVAL_MS = 2_000;
 
 /** `roster registrator exec` sets `PORT`, and passes the key `pool` as `POOL`. */

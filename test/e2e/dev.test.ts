@@ -1,7 +1,8 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
 import { formatPublishedKey } from '../../model/renderer-report.ts';
@@ -52,6 +53,7 @@ describe('roster dev', () => {
   /** The first printed command defines the alias. */
   const listCommands = (): string[] => listPrinted().slice(1);
   const isBadReleaseStep = (command: string): boolean => command.includes('/config/orders/');
+  const isBadDeployStep = (command: string): boolean => command.includes('service canary');
   const findDirectory = async (): Promise<string> => dirname((await demo.says(/file rendered +(\S+)/))[1]!);
 
   function runCommand(command: string, status = 0): { stdout: string; stderr: string } {
@@ -102,7 +104,7 @@ describe('roster dev', () => {
       .toMatchObject({ state: 'ok', dest: file, output: expect.stringContaining('# web-2') })
       .finally(() => client.close());
 
-    const commands = listCommands().filter((command) => !isBadReleaseStep(command));
+    const commands = listCommands().filter((command) => !isBadReleaseStep(command) && !isBadDeployStep(command));
     const runNext = (): string => runCommand(commands.shift()!).stdout;
     expect(runNext()).toMatch(/web-1 .* 127\.0\.0\.1:\d+ .* healthy.*\nweb-2 /);
     expect(runNext()).toMatch(/^shop\.localhost +web +2\/2 .*\nshop\.localhost\/api\S* +gateway +3\/3 /m);
@@ -152,6 +154,19 @@ describe('roster dev', () => {
     const counts = readFileSync(join(await findDirectory(), 'lb-1/roster-counts'), 'utf8');
     const failedEndpoints = [...counts.matchAll(/\|500\|[\d.]+\|([^|]+)\|500\|/g)].map(([, endpoint]) => endpoint);
     expect(new Set(failedEndpoints).size).toBe(1);
+  });
+
+  it.skipIf(TIER === 'quick')('rejects a broken build, and shows its analysis in the console', async () => {
+    const tab = chromium === undefined ? undefined : await openConsole();
+    await tab?.page.goto(`${url}#/services/orders`);
+    const shown = tab?.page.getByText(/Canary analysis, step 1 of 2: the new instances have failed [1-9]/).waitFor();
+    const script = `${listPrinted()[0]}\n${listCommands().find(isBadDeployStep)}`;
+    await expect(promisify(execFile)('sh', ['-c', script])).rejects.toThrow(
+      /rejected "orders": the new instances failed 100% .*\nhint: drained orders-v2/,
+    );
+    await shown;
+    await tab?.page.getByText('Rejected the new instances of orders').waitFor();
+    expect(tab?.errors ?? []).toEqual([]);
   });
 
   it('stops its services and removes its files on Ctrl-C', async () => {

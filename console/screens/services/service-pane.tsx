@@ -20,6 +20,7 @@ import { formatRangeCommands } from '../../store/commands.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
 import { mayWrite } from '../../store/permissions.ts';
 import { pluralize, t } from '../../text/text.ts';
+import { AnalysisNote } from './analysis-note.tsx';
 import { Instances } from './instances.tsx';
 import { KeysUsed } from './keys-used.tsx';
 import { classifiedServices, describeOutlier } from './outliers.ts';
@@ -45,6 +46,7 @@ export function ServicePane({ name, service }: { name: string; service: ServiceS
         {t('Services')}
       </a>
       <ServiceHealth name={name} service={service} onAsk={isOff ? undefined : onAsk} />
+      <AnalysisNote service={name} />
       {instances.length === 0 ? null : (
         <section class="part">
           {isOff && onAsk !== undefined ? (

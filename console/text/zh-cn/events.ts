@@ -35,6 +35,9 @@ export const events = {
   'Resumed the rollouts of {subject}': '恢复了 {subject} 的滚动重启',
   'Requested a rolling restart of {subject}': '请求滚动重启 {subject}',
   'The rollout of {subject} halted': '{subject} 的滚动重启已中止',
+  'Accepted the new instances of {service}': '{service} 的新实例通过了灰度分析',
+  'Rejected the new instances of {service}': '{service} 的新实例未通过灰度分析',
+  'Did not judge the new instances of {service}': '未对 {service} 的新实例作出判定',
   'Requests to {service} at {subject} began to fail on {nodes}': '{nodes} 上经 {subject} 发往 {service} 的请求开始失败',
   'Failing requests to {service} at {subject} are no longer reported on {nodes}':
     '{nodes} 不再报告经 {subject} 发往 {service} 的请求失败',

@@ -1,5 +1,8 @@
 /** Failing requests, on every screen. */
 export const traffic: Readonly<Record<string, string>> = {
+  'A canary analysis is waiting for new instances.': '灰度分析正在等待新实例。',
+  'Canary analysis, step {step} of 2: the new instances have failed {failures} of {requests} requests, and the others {otherFailures} of {otherRequests}.':
+    '灰度分析，第 {step} 步（共 2 步）：新实例的 {requests} 个请求中有 {failures} 个失败，其他实例的 {otherRequests} 个请求中有 {otherFailures} 个失败。',
   Failing: '请求失败',
   'Failing requests': '请求失败',
   '{n} instances failing': '{n} 个实例请求失败',
