@@ -1,7 +1,7 @@
 /** The containers of `web` on one host, which Docker Compose runs and the agent registers. */
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { IsolatedHost } from '../support/site-host.ts';
-import { APPLICATION_COMMAND, APPLICATION_VOLUMES, CHECKOUT, IMAGE } from './docker.ts';
+import { APPLICATION_COMMAND, APPLICATION_VOLUMES, IMAGE } from './docker.ts';
 import type { DayRelease } from './journal.ts';
 import { formatHostName } from './outcomes.ts';
 import { APPLICATION_PORT, CHECK_INTERVAL } from './platform.ts';
@@ -14,9 +14,15 @@ export async function startContainers(host: IsolatedHost): Promise<void> {
   await scaleContainers(host, 1);
 }
 
-export function deployContainers(host: IsolatedHost, release: DayRelease): Promise<void> {
+/** A failed deploy restores the Compose file, from which later events start containers. */
+export async function deployContainers(host: IsolatedHost, release: DayRelease): Promise<void> {
+  const path = `${host.directory}/compose.yaml`;
+  const previous = readFileSync(path);
   writeComposeFile(host, release);
-  return host.run(`${CHECKOUT}examples/routes/deploy.sh`, 'web');
+  await host.run('rosterctl', 'deploy', 'web').catch((error: unknown) => {
+    writeFileSync(path, previous);
+    throw error;
+  });
 }
 
 function writeComposeFile({ name, address, directory }: IsolatedHost, release: DayRelease): void {

@@ -30,7 +30,7 @@ export interface DayResult {
 }
 
 export function listPrograms(system: DaySystem): string[] {
-  const specific = system === 'traefik' ? ['busybox'] : ['pebble', 'docker-compose', 'curl', 'jq'];
+  const specific = system === 'traefik' ? ['busybox'] : ['pebble', 'docker-compose', 'curl'];
   return ['nsenter', 'ip', 'iptables', 'docker', 'dockerd', system, ...specific];
 }
 

@@ -23,6 +23,8 @@ export interface Platform {
   readonly renewsCertificates: boolean;
   /** Replaces the containers of `web`. */
   deploy(release: DayRelease): Promise<void>;
+  /** Like `deploy`, but resolves with false if the system has rejected the release. */
+  tryDeploy(release: DayRelease): Promise<boolean>;
   /** Runs `perHost` containers of `web` for each of `workers`. */
   scale(perHost: number, workers: readonly IsolatedHost[]): Promise<void>;
   /** Starts a rolling restart of `api`. */

@@ -19,6 +19,9 @@ export async function startRosterPlatform(hosts: DayHosts, proxy: DayProxy, cgro
   for (const host of Object.values(hosts).flat()) installCommands(host, endpoints);
   const operator = balancers[0]!;
   const rosterctl = (...args: string[]): Promise<string> => operator.read('rosterctl', ...args);
+  const deploy = async (release: DayRelease): Promise<void> => {
+    for (const host of workers) await deployContainers(host, release);
+  };
   const publish = async (release: DayRelease, ...flags: string[]): Promise<void> => {
     await rosterctl('config', 'publish', CONFIG_PREFIX, `release=${release}`, '-m', release, ...flags);
   };
@@ -40,9 +43,15 @@ export async function startRosterPlatform(hosts: DayHosts, proxy: DayProxy, cgro
       `${PROXIES[proxy].title} ${await readVersion(operator, ...PROXIES[proxy].version)}`,
     ],
     renewsCertificates: true,
-    async deploy(release) {
-      for (const host of workers) await deployContainers(host, release);
-    },
+    deploy,
+    tryDeploy: (release) =>
+      deploy(release).then(
+        () => true,
+        async (error: unknown) => {
+          if (!(await rosterctl('events', 'web')).includes('Rejected the new instances')) throw error;
+          return false;
+        },
+      ),
     scale: async (perHost, targets) => {
       await Promise.all(targets.map((host) => scaleContainers(host, perHost)));
     },

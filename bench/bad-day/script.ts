@@ -27,6 +27,7 @@ export const EVENTS: Readonly<Record<string, DayEvent>> = {
         await day.expectServing('web', day.workers.length, 'second');
       }),
   },
+  'failing-image': { title: 'Image that returns 500', run: deployFaulty },
   scale: {
     title: 'Scale up and down',
     run: (day) =>
@@ -136,6 +137,19 @@ async function publishFaulty(day: Day, release: DayRelease): Promise<string> {
   const starts = readJournal().filter((instance) => instance.release === release).length;
   if (starts === 0) throw new Error(`no instance ran the ${release} release`);
   return `ran on ${starts} ${starts === 1 ? 'instance' : 'instances'}`;
+}
+
+async function deployFaulty(day: Day): Promise<string> {
+  const [previous] = await day.expectServing('web', day.workers.length);
+  const startMs = performance.now();
+  const isAccepted = await day.platform.tryDeploy('failing');
+  const seconds = Math.round((performance.now() - startMs) / 1000);
+  if (isAccepted) {
+    await sleep(Math.max(0, startMs + REACTION_MS - performance.now()));
+    await day.platform.deploy(previous!.release);
+  }
+  await day.expectServing('web', day.workers.length, previous!.release);
+  return isAccepted ? 'reached every container' : `rejected after ${seconds} s`;
 }
 
 async function surviveOutage(day: Day, kill: () => Promise<() => void>): Promise<undefined> {

@@ -47,6 +47,11 @@ export async function startTraefikPlatform(hosts: DayHosts, cgroup: string): Pro
     ],
     renewsCertificates: false,
     deploy: (release) => update('web', release).then(() => awaitUpdate('web')),
+    async tryDeploy(release) {
+      await update('web', release);
+      await awaitUpdate('web');
+      return !(await readState('web')).startsWith('rollback');
+    },
     async scale(perHost, workers) {
       const scale = (): Promise<boolean> =>
         service('scale', '--detach', `web=${perHost * workers.length}`).then(
