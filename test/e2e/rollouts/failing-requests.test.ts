@@ -122,7 +122,9 @@ it('halts a release whose requests hang, by its canary analysis', CONCURRENT_TES
   const port = await generated(build)({ store, fleet, context }, 'lb1');
   await Promise.all([fleet.waitUntilSettled(), fleet.waitForReports()]);
   const stop = startTraffic('127.0.0.1', port, { site: SITE, perSecond: 20 });
-  context.onTestFinished(async () => void (await stop()));
+  context.onTestFinished(async () => {
+    await stop();
+  });
   await waitUntil(async () => expect(await fleet.ctlOk('route list --traffic')).toMatch(/ 2\/2 +\d\d /));
 
   const { code, stderr } = await fleet.publish('bad', '--wait');
