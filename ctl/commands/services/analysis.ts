@@ -44,7 +44,7 @@ export class Analyses {
       this.#runs.set(service, run);
       void run.verdict.then((verdict) => {
         if (!isRejection(verdict)) return;
-        context.warn(sanitizeForTerminal(`Rejected the new instances of ${service}, and stopped their traffic.`));
+        context.warn(sanitizeForTerminal(`Rejected the new instances of ${service}.`));
         this.#rejection.abort(new RejectionError(service, verdict));
       });
       const early = await run.confirmed;

@@ -14,8 +14,9 @@ import { type HandWrittenProxy, startHandWrittenProxy } from './hand-written-pro
 
 const REQUESTS_PER_SECOND = byTier({ ci: 50, soak: 200 });
 const SITE = 'web.test';
+const HALT_MS_MAX = 15_000;
 /** A canary analysis first sends too few requests to show these failures. */
-const HALT_MS_MAX = 45_000;
+const ANALYZED_HALT_MS_MAX = 45_000;
 
 interface Rig {
   readonly store: RunningRoster;
@@ -106,7 +107,8 @@ describe.for(SETUPS)('%s', { ...CONCURRENT_TEST_OPTIONS, concurrent: TIER === 'c
       const elapsedMs = haltedMs - Number(fleet.read('first-request'));
       const failed = outcomes.filter(({ ok }) => !ok).length;
       rows.push([name, scenario, (elapsedMs / 1_000).toFixed(1), `${outcomes.length}`, `${failed}`]);
-      if (TIER === 'soak') expect(elapsedMs).toBeLessThan(HALT_MS_MAX);
+      const isAnalyzed = /^(haproxy|nginx)/.test(name);
+      if (TIER === 'soak') expect(elapsedMs).toBeLessThan(isAnalyzed ? ANALYZED_HALT_MS_MAX : HALT_MS_MAX);
     },
   );
 });

@@ -5,6 +5,4 @@
 export const RETRIED_FILES: Readonly<Record<string, string>> = {
   'test/docs/install.test.ts':
     'npm installs and compiles the package from Git, which can time out next to the other tests',
-  'test/confd/reload/reload-actions.test.ts':
-    'the test with a Docker daemon has timed out on a loaded machine, for a reason that is not yet known',
 };
