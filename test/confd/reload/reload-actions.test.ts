@@ -85,7 +85,8 @@ describe('a service is reloaded', () => {
       try {
         await defineResource('reload_container = "proxy"\nreload_signal = "USR1"');
         const renderer = fixture.start();
-        await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/ENOENT.*nowhere/);
+        // The rollback must fail too. If it found the certificates, the new file would count as rejected.
+        await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/ENOENT.*nowhere.*do not work either/);
         vi.stubEnv('DOCKER_CERT_PATH', fixture.outPath(''));
         await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
         expect(calls).toEqual(['POST /containers/proxy/kill?signal=SIGUSR1']);
