@@ -1,6 +1,7 @@
 /** Builds the dot of a proxy's template. Each field is computed only if the template reads it. */
 
 import { readFileOrEmpty } from '../../lib/files/read-file.ts';
+import { LIVE_TABLE_EXTENSION } from '../reload/haproxy/live-table.ts';
 import type { Refusals } from '../routes/refusals.ts';
 import type { TemplateData } from '../templates/go/template-data.ts';
 import type { RouteSource } from '../templates/sources/routes.ts';
@@ -12,6 +13,7 @@ import { formatTrie, groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
 import { applyIncludes, hasCanaries, type ProxySite, withoutCanaries } from './common/sites.ts';
+import { formatSplitMap } from './haproxy/canary.ts';
 import { findSecondPassLimits } from './haproxy/fresh-connections.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
 import { listRequestHeaders as listHaproxyHeaders } from './haproxy/request-headers.ts';
@@ -141,6 +143,9 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
     },
     get routeMap() {
       return saveTable?.(formatRouteMap(sites), 'map') ?? '';
+    },
+    get splitMap() {
+      return saveTable?.(formatSplitMap(sites.filter(hasCanaries), settings), LIVE_TABLE_EXTENSION) ?? '';
     },
     get certificateList() {
       const choices = routes.certificateChoices();

@@ -2,6 +2,7 @@
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { planChanges } from './haproxy/changes.ts';
+import { extractLiveTable } from './haproxy/live-table.ts';
 import { HaproxyRuntime } from './haproxy/runtime.ts';
 import { type RedactionPolicy, redactOutput } from './redact-output.ts';
 
@@ -43,12 +44,13 @@ export class LiveUpdater {
     try {
       const { before, after } = await file.readVersions();
       if (before === undefined || after === undefined) return false;
-      const changes = planChanges(before, after);
+      const [old, desired] = [extractLiveTable(before), extractLiveTable(after)];
+      const changes = planChanges(old.rest, desired.rest);
       if (typeof changes === 'string') {
         log.info({ dest, reason: redactOutput(changes, this.#settings) }, 'HAProxy needs a reload');
         return false;
       }
-      await runtime.apply(changes);
+      await runtime.apply(changes, desired.path === old.path ? undefined : desired.path);
       log.info({ dest, servers: changes.length }, 'updated HAProxy servers without a reload');
       hooks.onLiveChange?.(dest);
       return true;

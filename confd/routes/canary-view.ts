@@ -8,8 +8,9 @@ import type { RouteCanary, RouteServer } from '../templates/sources/routes.ts';
 const DRAW_DIGITS = 5;
 /** Each request draws a number below this one. */
 export const DRAW_RANGE = 16 ** DRAW_DIGITS;
-/** Longer than any analysis. */
-const COOKIE_SECONDS = 600;
+/** The cookie lasts longer than any analysis. */
+export const PIN_ATTRIBUTES = 'Max-Age=600; Path=/; HttpOnly';
+export const UNPIN_ATTRIBUTES = 'Max-Age=0; Path=/; HttpOnly';
 
 /** Matches the start of a hexadecimal text whose first digits are less than `threshold`. */
 export function formatDrawPattern(threshold: number): string {
@@ -31,7 +32,7 @@ export function toCanaryView(claim: Claim, all: readonly RouteServer[]): RouteCa
   if (servers.length === 0) return undefined;
   const threshold = Math.max(1, Math.floor(Math.min(analysis.share, split.fullShare) * DRAW_RANGE));
   const cookie = `roster_canary_${createHash('sha256').update(service).digest('hex').slice(0, 8)}`;
-  const token = String(analysis.since);
+  const token = `analysis-${analysis.since}`;
   return {
     servers,
     baseline,
@@ -39,7 +40,7 @@ export function toCanaryView(claim: Claim, all: readonly RouteServer[]): RouteCa
     drawPattern: formatDrawPattern(threshold),
     cookie,
     token,
-    pinCookie: `${cookie}=${token}; Max-Age=${COOKIE_SECONDS}; Path=/; HttpOnly`,
-    unpinCookie: `${cookie}=; Max-Age=0; Path=/; HttpOnly`,
+    pinCookie: `${cookie}=${token}; ${PIN_ATTRIBUTES}`,
+    unpinCookie: `${cookie}=; ${UNPIN_ATTRIBUTES}`,
   };
 }

@@ -2,6 +2,7 @@
 import { REQUEST_ID_HEADER, VALID_REQUEST_ID } from '../common/request-id.ts';
 import { logsJson } from '../common/settings.ts';
 import type { TemplateOptions } from '../common/setup.ts';
+import { CANARY_SUFFIX } from './server-name.ts';
 
 /** HAProxy cuts a line at 1,024 characters by default, which would let a long URL hide the ID or break the JSON. */
 export const LINE_CHARS_MAX = 16_384;
@@ -34,7 +35,7 @@ const JSON_FIELDS = {
   // HAProxy has only milliseconds.
   duration: '%Ta%[str(e-3)]',
   route: quote('var(txn.route)'),
-  instance: quote('srv_name,field(1,_)'),
+  instance: quote(`srv_name,field(1,_),regsub(${CANARY_SUFFIX},)`),
   instance_id: quote('srv_name,field(2,_,0)'),
 };
 
@@ -45,8 +46,6 @@ export interface AccessLog {
   readonly routeRule: string;
   /** These follow the include files, which may set the header in their own way. */
   readonly backendRules: string;
-  /** The dot is the server. */
-  readonly serverName: string;
 }
 
 export function formatAccessLog(options: TemplateOptions): AccessLog {
@@ -71,7 +70,5 @@ export function formatAccessLog(options: TemplateOptions): AccessLog {
   ${ADOPT_ID}
 {{- end}}
   http-request ${SET_HEADER} if { ${ID} -m found } !${HAS_HEADER}`,
-    // A lookup table would need a reload for each new instance, but a server and its name can be added at runtime.
-    serverName: isJson ? '{{.Name}}_{{.InstanceId}}' : '{{.Name}}',
   };
 }

@@ -16,8 +16,9 @@ import {
   VALID_HOST,
 } from '../common/setup.ts';
 import { formatAccessLog, LINE_CHARS_MAX } from './access-log.ts';
-import { formatCanaryRules } from './canary.ts';
+import { formatCanaryRules, USE_CANARY } from './canary.ts';
 import { DESCRIPTORS_MAX, type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
+import { CANARY_SUFFIX, formatServerName } from './server-name.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
 
@@ -94,6 +95,9 @@ const CHALLENGE = `
   http-request return status 404 if { var(txn.path) -m beg ${VALIDATION_PATHS.join(' ')} } acme_host
 {{- end}}`;
 
+/** The dot is the route map. */
+const BACKEND = 'str(/),concat(,txn.site),concat(,txn.path),map_beg("{{.}}",not_found)';
+
 /** See common/guards.ts, and lookup-files.ts for the entries in the map. */
 const GUARDS = String.raw`
 {{- if .HasGuards}}{{with .RouteMap}}
@@ -117,15 +121,19 @@ export function formatHaproxyTemplate(options: TemplateOptions): string {
   const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
   const fresh = formatFreshConnections(options);
   const accessLog = formatAccessLog(options);
-  const formatServers = (list: string, flags = ''): string => `
+  const formatServer = (isCanary: boolean): string => {
+    const name = formatServerName(options, `{{.Name}}${isCanary ? CANARY_SUFFIX : ''}`, '{{.InstanceId}}');
+    return `server ${name} {{.Endpoint}} weight {{.Weight}} check${isCanary ? ' backup' : ''}`;
+  };
+  const formatServers = (list: string, isCanary = false): string => `
 {{- if $options}}{{range ${list}}}
-  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check${flags}
+  ${formatServer(isCanary)}
 {{- if $options.Sticky}} cookie {{slice (sha256sum .Name) 0 16}}{{end}}
 {{- /* With a port, the check only connects. A handshake without a server name could fail. */}}
 {{- if $options.HTTPS}} port {{.Port}} ssl sni var(txn.host) verify {{with $options.CaFile}}required ca-file {{haproxyQuote .}}{{else}}none{{end}}{{end}}
 {{- if $options.GRPC}} {{if $options.HTTPS}}alpn{{else}}proto{{end}} h2{{end}}
 {{- end}}{{else}}{{range ${list}}}
-  server ${accessLog.serverName} {{.Endpoint}} weight {{.Weight}} check${flags}
+  ${formatServer(isCanary)}
 {{- end}}{{end}}`;
   // Only Debian provides /dev/log inside the chroot.
   const log = socket === DEBIAN_SOCKET ? `/dev/log len ${LINE_CHARS_MAX}` : `stdout len ${LINE_CHARS_MAX} format short`;
@@ -170,6 +178,7 @@ defaults
   retry-on conn-failure
   retries ${ATTEMPTS_MAX - 1}
   option redispatch 1
+  option allbackups
   balance roundrobin
   timeout connect 1s
   timeout http-request 10s
@@ -218,10 +227,11 @@ frontend routes
   http-request set-header X-Forwarded-For %[req.hdr(x-real-ip)]
   http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
   http-request set-header X-Forwarded-Host %[req.fhdr(host)]
-${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}${since('2.6', 'http-after-response set-header Connection close if { stopping } !{ status 101 }')}${fresh.selection}
+${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}${since('2.6', 'http-after-response set-header Connection close if { stopping } !{ status 101 }')}
+{{- with .RouteMap}}${formatCanaryRules(BACKEND)}{{end}}${fresh.selection}
   use_backend probe if probe
 {{- with .RouteMap}}
-  use_backend '%[str(/),concat(,txn.site),concat(,txn.path),map_beg("{{.}}",not_found)]'
+  use_backend '%[${BACKEND}]'
 {{- else}}{{range $site := $sites}}{{range .Routes}}
   use_backend {{.Upstream}} if {{template "host" $site}}{{if .Pattern}} { var(txn.path) -m beg {{.Path}}/ }{{end}}
 {{- end}}
@@ -262,7 +272,8 @@ ${fresh.include}
   http-request replace-path ^{{.Pattern}}/?(.*) /\\1
   http-request set-header X-Forwarded-Prefix {{.Path}}
 {{- end}}
-{{- with and $ .Canary}}${formatCanaryRules(accessLog.serverName)}${formatServers('.Baseline')}${formatServers('.Servers', ' backup')}
+{{- if $}}${USE_CANARY}{{end}}
+{{- with and $ .Canary}}${formatServers('.Baseline')}${formatServers('.Servers', true)}
 {{- else}}${formatServers('.Servers')}{{end}}
 {{end}}{{end}}{{end -}}
 `;

@@ -1,5 +1,6 @@
 /** Applies server changes to a running HAProxy through its runtime socket. */
 import type { ServerChange } from './changes.ts';
+import { loadLiveTable } from './live-table.ts';
 import { formatServer, type HaproxyServer, haveSameAddress, haveSameOptions } from './server.ts';
 import { HaproxySession } from './session.ts';
 import { isSameWorker, readWorker, waitForWorker } from './worker.ts';
@@ -34,9 +35,9 @@ export class HaproxyRuntime {
     this.#socketPath = socketPath;
   }
 
-  /** Adds servers before removing any, so that a backend is never empty. */
-  async apply(changes: readonly ServerChange[]): Promise<void> {
-    if (changes.length === 0) return;
+  /** Adds servers before removing any, so that a backend is never empty. `liveTable` is the path of its new version, if any. */
+  async apply(changes: readonly ServerChange[], liveTable?: string): Promise<void> {
+    if (changes.length === 0 && liveTable === undefined) return;
     const filterByKind = (kind: ServerChange['kind']) => changes.filter((change) => change.kind === kind);
     const session = new HaproxySession(this.#socketPath);
     try {
@@ -49,6 +50,7 @@ export class HaproxyRuntime {
       ]);
       await resetHealth(session, filterByKind('move'));
       await verifyMoves(session, filterByKind('move'));
+      if (liveTable !== undefined) await loadLiveTable(session, liveTable);
       await this.#deleteDrained(session);
       await this.#remove(session, filterByKind('remove'));
       // A reload in progress may have read the previous file. A reload that starts after this check reads the new file.

@@ -11,6 +11,7 @@ import { rosterctlMain } from '../../support/roster.ts';
 import { SOAK_ONLY } from '../../support/tier.ts';
 import { CTL_TIMEOUT_FLAGS } from '../../support/timeouts.ts';
 import { Balancer, until } from './balancer.ts';
+import { isBefore, selectBuilds } from './builds.ts';
 import { CanaryRig, type CookieJar, createBuild } from './canary-rig.ts';
 
 const canRun = findPeer('haproxy') !== undefined && findPeer('nginx') !== undefined;
@@ -108,7 +109,7 @@ describe.skipIf(!canRun)('a canary analysis', () => {
     });
     const run = await rig.analyze(createBuild('new'));
     expect((await run.verdict).reason).toMatch(/^(passed|too-few-requests)$/);
-    expect(rig.answers.filter(({ status }) => status === 404)).toEqual([]);
+    expect(rig.answers.filter(({ status }) => status !== 200)).toEqual([]);
     expect(builds).toEqual(new Set(['old', 'new']));
   });
 
@@ -196,6 +197,35 @@ describe.skipIf(!canRun)('a canary analysis', () => {
     console.info(`slow requests: ${reason} after ${Math.round((performance.now() - startMs) / 1_000)} s`);
     context.expect([reason, rig.failures]).toEqual(['passed', 0]);
   });
+});
+
+describe.each(selectBuilds(['haproxy', 'nginx']).filter(([, { proxy }]) => proxy !== 'caddy'))('%s', (_, build) => {
+  it.skipIf(build.program === undefined).concurrent(
+    'pins a browser to the canaries until they fail it, and HAProxy needs no reload for that',
+    async ({ expect, onTestFinished }) => {
+      const balancer = new Balancer(build.proxy, build.program);
+      await balancer.open();
+      const rig = new CanaryRig('web', [balancer]);
+      onTestFinished(() => rig.close().finally(() => balancer.close()));
+      balancer.launch(['--proxy-log-format=json']);
+      await until(() => expect(balancer.readReport()).resolves.toBeDefined());
+      await rig.addBaseline();
+      await rig.load(20);
+      balancer.log = '';
+      const run = await rig.analyze(createBuild('new'));
+      const jar: CookieJar = new Map([['session', '1']]);
+      await until(async () => expect((await rig.send('/', jar)).body).toBe('/app.new.js'));
+      expect(await rig.send('/app.new.js', jar)).toEqual({ status: 200, body: 'new' });
+      expect(await rig.send('/app.old.js')).toEqual({ status: 200, body: 'old' });
+      expect(await rig.send('/broken', jar)).toEqual({ status: 500, body: 'new' });
+      expect([...jar.keys()]).toEqual(['session']);
+
+      await run.close();
+      await until(() => expect(rig.answers.slice(-20).filter(({ body }) => body === 'new').length).toBeGreaterThan(7));
+      expect(rig.failures).toBe(0);
+      if (!isBefore(build, 'haproxy', '2.6')) expect(balancer.log).not.toMatch(/needs a reload|back to a reload/);
+    },
+  );
 });
 
 it.skipIf(!canRun)(
