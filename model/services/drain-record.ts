@@ -85,6 +85,12 @@ export function parseDrainReasons(override: StoredOverride, record: StoredDrain 
   };
 }
 
+/** Returns the ID of the container that a record limits its drain to, whether or not that drain is in effect. */
+export function parseDrainedContainer(text: string): string | undefined {
+  const { container } = parseObjectOrEmpty(text);
+  return isString(container) ? container : undefined;
+}
+
 /** Returns undefined if the override alone is sufficient. */
 export function serializeDrainReasons(reasons: DrainReasons): string | undefined {
   const { isMaintenance, isServiceDrain, container, node } = reasons;

@@ -1,7 +1,6 @@
 /** Finds and drains the instances of containers. They are matched by ID, because Compose uses the same names on every host. */
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
-import { parseObjectOrEmpty } from '../../../model/json.ts';
-import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
+import { DRAINS_PREFIX, parseDrainedContainer } from '../../../model/services/drain-record.ts';
 import { RESUME_EDIT, type TargetInstance } from '../../../model/services/override-plan.ts';
 import { ignoreDenial } from '../../../client/kv/denial.ts';
 import type { Context } from '../../context/context.ts';
@@ -37,11 +36,11 @@ export async function removeDrains(
   services: readonly string[],
   containers: readonly ComposeContainer[],
 ): Promise<void> {
-  const ids = new Set<unknown>(containers.map(({ id }) => id));
+  const ids = new Set<string | undefined>(containers.map(({ id }) => id));
   for (const name of ids.size === 0 ? [] : services) {
     const prefix = `${DRAINS_PREFIX}${name}/`;
     const select = (key: string, text: string): TargetInstance[] =>
-      ids.has(parseObjectOrEmpty(text).container) ? [{ name, id: key.slice(prefix.length), node: undefined }] : [];
+      ids.has(parseDrainedContainer(text)) ? [{ name, id: key.slice(prefix.length), node: undefined }] : [];
     const targets = (await readRecords(context, prefix, select).catch(ignoreDenial))?.flat() ?? [];
     if (targets.length > 0) await writeOverrides(context, targets, RESUME_EDIT);
   }

@@ -183,10 +183,12 @@ export class Deployment {
     const context = this.#context.withSignal(new AbortController().signal);
     const compose = new ComposeService(context, this.#name);
     const added = await this.#listNew(compose);
-    const isSafe = await this.#withdrawNew(context, added).catch((error: unknown) => {
+    const isSafe = await this.#withdrawNew(context, added).catch(async (error: unknown) => {
       if (!(error instanceof CommandError || error instanceof RosterError)) throw error;
       context.warn(`Warning: cannot drain the new containers: ${error.message}`);
-      return true;
+      // Docker still knows whether the old containers run.
+      const running = (await compose.list()).filter(({ isStopped }) => !isStopped);
+      return this.#old.length === 0 || running.some(({ id }) => this.#old.some((old) => old.id === id));
     });
     await this.#analyses.close();
     if (this.#context.io.signal.aborted) context.warn('Interrupted.');
@@ -197,7 +199,7 @@ export class Deployment {
       context.warn(`Removing ${formatNames(added)}.`);
       await this.#retire(context, added, isHanging ? HANGING_WAIT_MS : ROLLBACK_WAIT_MS);
     }
-    if (cause instanceof RejectionError)
+    if (cause instanceof RejectionError && isSafe)
       cause.hint = `the old containers are unchanged; to deploy anyway, run: ${shell`rosterctl deploy ${[this.#name]} --skip-analysis`}`;
     throw cause;
   }
