@@ -79,6 +79,13 @@ export class ComposeProject {
     return this.#list('{{.Label "version"}} {{.State}}');
   }
 
+  /** Default: every version. */
+  async kill(version = ''): Promise<void> {
+    const rows = (await this.#list('{{.ID}} {{.State}} {{.Label "version"}}')).map((row) => row.split(' '));
+    const ids = rows.flatMap(([id, state, label]) => (state === 'running' && label!.startsWith(version) ? id! : []));
+    if (ids.length > 0) await this.#run('docker', ['kill', ...ids]);
+  }
+
   async #list(format: string): Promise<string[]> {
     const filter = `label=com.docker.compose.service=${this.#options.service}`;
     return (await this.#run('docker', ['ps', '--all', '--filter', filter, '--format', format])).stdout
