@@ -14,6 +14,8 @@ export interface RoutePolicy {
   readonly domains: Readonly<Record<string, readonly string[]>>;
   readonly allowHostless: boolean;
   readonly allowLoopback: boolean;
+  /** The ports that TCP routes may claim. Omitted if there is none. A renderer never has `any`. */
+  readonly tcpPorts?: readonly number[] | 'any';
 }
 
 /** A host for which the proxy has not answered the renderer's probe. */
@@ -75,6 +77,7 @@ export function isRoutingReport(value: unknown): value is RoutingReport {
     isObject(policy) &&
     isRecordOf(policy.domains, isStringList) &&
     [policy.allowHostless, policy.allowLoopback, readsOwners].every((flag) => typeof flag === 'boolean') &&
+    (policy.tcpPorts === undefined || (Array.isArray(policy.tcpPorts) && policy.tcpPorts.every(Number.isInteger))) &&
     Array.isArray(retained) &&
     retained.every(isDeclaration) &&
     Array.isArray(held) &&

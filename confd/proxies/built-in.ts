@@ -22,6 +22,7 @@ export function renderBuiltIn(
   const routes: RouteSource = {
     sites: () => sites,
     sitesWithOptions: () => sites,
+    ports: () => [],
     certificates: () => certificates,
     certificateChoices: () => new Map(),
   };
@@ -34,6 +35,7 @@ export function renderBuiltIn(
     standalone,
     saveTable: undefined,
     definesRequestIds: true,
+    appliesRedirects: true,
   };
   const proxy = buildTemplateData({ ...sources, exportCertificates: () => certificates?.directory ?? '' }).data;
   const inputs = { names: new NameCache(), now: new Date(), routes, proxy };

@@ -5,6 +5,7 @@ import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
 import { choice, duration, flag, integer, list, literal } from '../../lib/flags/values.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseDomains } from '../../model/routes/policy.ts';
+import { parseTcpPorts } from '../../model/routes/tcp-port.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
 import {
   ACCESS_LOG_FORMATS,
@@ -48,6 +49,12 @@ export function defineProxyFlags(help: string) {
       help: "take the client's address and scheme from X-Forwarded-For and -Proto if a request comes from these peers",
       repeatable: true,
     },
+    'proxy-protocol-from': {
+      ...list(''),
+      takes: 'CIDR[,...]',
+      help: "take the client's address from a PROXY header if a connection comes from these peers, such as a TCP load balancer",
+      repeatable: true,
+    },
     'https-redirect': flag(false, 'redirect plain HTTP to HTTPS once a host has a certificate'),
     'proxy-upstream-ca': {
       ...literal(
@@ -79,8 +86,11 @@ export function readProxySettings(
   if (httpPort === httpsPort) throw new UsageError('--proxy-http-port and --proxy-https-port must differ');
   const hasAccessLog = !(read('no-access-log') ?? !base.hasAccessLog);
   const oldWorkerTimeoutMs = read('proxy-old-worker-timeout') ?? base.oldWorkerTimeoutMs;
-  const trustedProxies = parseTrustedProxies((read('trusted-proxies') ?? base.trustedProxies).join());
-  if (trustedProxies instanceof InvalidRecord) throw new UsageError(`--trusted-proxies: ${trustedProxies.reason}`);
+  const readRanges = (flag: 'trusted-proxies' | 'proxy-protocol-from', before: readonly string[]): string[] => {
+    const ranges = parseTrustedProxies((read(flag) ?? before).join());
+    if (ranges instanceof InvalidRecord) throw new UsageError(`--${flag}: ${ranges.reason}`);
+    return ranges;
+  };
   return {
     name,
     httpPort,
@@ -88,7 +98,8 @@ export function readProxySettings(
     hasAccessLog,
     accessLogFormat: read('proxy-log-format') ?? base.accessLogFormat,
     oldWorkerTimeoutMs,
-    trustedProxies,
+    trustedProxies: readRanges('trusted-proxies', base.trustedProxies),
+    proxyProtocolPeers: readRanges('proxy-protocol-from', base.proxyProtocolPeers),
     redirectsToHttps: read('https-redirect') ?? base.redirectsToHttps,
     upstreamCa: resolveUpstreamCa(read('proxy-upstream-ca') ?? base.upstreamCa),
     maxTimeoutMs: read('proxy-max-timeout') ?? base.maxTimeoutMs,
@@ -111,6 +122,12 @@ export const ROUTE_FLAGS = {
   },
   'allow-hostless-routes': flag(false, 'serve routes without a host, which match requests for any host'),
   'allow-loopback': flag(false, 'route to loopback addresses, which any registration can then reach on this host'),
+  'allow-tcp-ports': {
+    ...list(''),
+    takes: 'PORT[,...]',
+    help: 'open these ports on all addresses, so that TCP routes can claim them',
+    repeatable: true,
+  },
   'route-probe-port': {
     ...integer(
       0,
@@ -127,10 +144,22 @@ export const ROUTE_FLAGS = {
 } as const satisfies FlagTable;
 
 /** `source` names the flag or variable that set the domains. Throws a UsageError. */
-export function parseRoutePolicy(values: FlagValues<typeof ROUTE_FLAGS>, source = '--assign-domain'): RoutePolicy {
+export function parseRoutePolicy(
+  values: FlagValues<typeof ROUTE_FLAGS> & ProxyFlagValues,
+  source = '--assign-domain',
+): RoutePolicy {
   const domains = parseDomains(values['assign-domain']);
   if (domains instanceof InvalidRecord) throw new UsageError(`${source}: ${domains.reason}`);
-  return { domains, allowHostless: values['allow-hostless-routes'], allowLoopback: values['allow-loopback'] };
+  const tcpPorts = parseTcpPorts(values['allow-tcp-ports']);
+  if (tcpPorts instanceof InvalidRecord) throw new UsageError(`--allow-tcp-ports: ${tcpPorts.reason}`);
+  const taken = tcpPorts.find((port) => port === values['proxy-http-port'] || port === values['proxy-https-port']);
+  if (taken !== undefined) throw new UsageError(`--allow-tcp-ports: the proxy serves HTTP or HTTPS on port ${taken}`);
+  return {
+    domains,
+    allowHostless: values['allow-hostless-routes'],
+    allowLoopback: values['allow-loopback'],
+    ...(tcpPorts.length > 0 && { tcpPorts }),
+  };
 }
 
 /** Throws a UsageError if a flag would silently have no effect. */

@@ -14,11 +14,15 @@ export const PROXIES: Readonly<Record<ProxyName, ProxyDefinition>> = { nginx, ha
 
 /** Adds what the template needs to know about this host. Rejects with a UsageError if the proxy is too old. */
 export async function inspectHost(options: ProxyOptions): Promise<TemplateOptions> {
+  // A TCP load balancer passes on the client's own X-Forwarded-For, and nginx can read only one of the two.
+  if (options.trustedProxies.length > 0 && options.proxyProtocolPeers.length > 0)
+    throw new UsageError('--proxy-protocol-from and --trusted-proxies exclude each other; set one of them to ""');
   const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ family }) => family === 'IPv6'));
   const proxy = PROXIES[options.name];
   const build = await detectBuild(options.name, proxy);
   const requirements = {
     '--trusted-proxies': options.trustedProxies.length > 0 && proxy.findTrustRequirement?.(build),
+    '--proxy-protocol-from': options.proxyProtocolPeers.length > 0 && proxy.findTrustRequirement?.(build),
     '--proxy-log-format json': logsJson(options) && proxy.findJsonLogRequirement?.(build),
   };
   for (const [flag, requirement] of Object.entries(requirements)) {

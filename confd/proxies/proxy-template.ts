@@ -12,6 +12,7 @@ import { HistoryFile } from './includes/history-file.ts';
 import { type Includes, NO_INCLUDES } from './includes/include-files.ts';
 import { type IncludeChecks, IncludeStore } from './includes/include-store.ts';
 import { InstalledProxy } from './installed-proxy.ts';
+import { DEFAULT_PAGE, type MaintenancePage, readMaintenancePage } from './maintenance-page.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
 import { listUsedCombinations } from './options/used-combinations.ts';
 import { PROXIES } from './proxies.ts';
@@ -46,6 +47,7 @@ export class ProxyTemplate {
   readonly #problemLog: ProblemLog<{ problem: string }>;
   readonly #stateLog: ProblemLog<{ problem: string }>;
   #source = BUILT_IN;
+  #page: MaintenancePage = { html: DEFAULT_PAGE };
   #current: BoundVersion | undefined;
   #rendered: RenderedRoutes | undefined;
 
@@ -74,7 +76,8 @@ export class ProxyTemplate {
 
   /** One sentence for each include file or setting that cannot be used. */
   get includeProblems(): string[] {
-    return [...(this.#source.hasStaleSettings ? [describeStaleSettings(this.#target)] : []), ...this.#store.problems];
+    const stale = this.#source.hasStaleSettings ? describeStaleSettings(this.#target) : [];
+    return [stale, this.#store.problems, this.#page.problem ?? []].flat();
   }
 
   /** Explains why the include files have no effect, if there are any. */
@@ -127,6 +130,7 @@ export class ProxyTemplate {
     }
     const options = await this.#installed.inspect(proxy);
     const includes = await this.#store.refresh(isFailing);
+    this.#page = await readMaintenancePage(resolveIncludeDir(src));
     const builtIn = this.#source.isBuiltIn ? PROXIES[proxy.name].formatTemplate(options) : undefined;
     const current = this.#select(await this.#cache.load(src, engine, builtIn), includes, proxy);
     current.checker?.recheck(isFailing);
@@ -147,10 +151,16 @@ export class ProxyTemplate {
   #select(base: CompiledTemplate, includes: Includes, proxy: ProxyOptions): BoundVersion {
     const features = detectFeatures(this.#source, base);
     const countsFile = this.#files.chooseCountsFile(proxy, features.countsRequests);
-    if (base !== this.#current?.base || includes !== this.#current.includes || countsFile !== this.countsFile) {
+    const maintenancePage = this.#page.html;
+    if (
+      base !== this.#current?.base ||
+      includes !== this.#current.includes ||
+      countsFile !== this.countsFile ||
+      maintenancePage !== this.#current.maintenancePage
+    ) {
       // The earlier version, which is the fallback, needs the verdicts too.
       const checker = includes === this.#current?.includes ? this.#current.checker : this.#createChecker(includes);
-      const version = { base, features, includes, countsFile, checker };
+      const version = { base, features, includes, countsFile, maintenancePage, checker };
       this.#current = { ...version, template: this.#bind(version, proxy) };
       this.#announce(version, proxy);
     }
@@ -232,6 +242,7 @@ export class ProxyTemplate {
       settings: this.#settings,
       files: this.#files,
       canSplit: () => version.features.readsCanaries && this.canSplit,
+      findTcpObstacle: () => PROXIES[proxy.name].findTcpObstacle?.(this.#installed.options),
     };
     const template: CompiledTemplate = {
       ...version.base,

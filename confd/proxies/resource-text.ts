@@ -27,6 +27,7 @@ export function formatResource({ dest, fields, shared = {} }: ProxyResource, set
 const toOptionalFields = (settings: Omit<ProxySettings, 'name'>): ResourceFields => ({
   proxy_log_format: settings.accessLogFormat,
   proxy_trusted_proxies: settings.trustedProxies.join(),
+  proxy_protocol_from: settings.proxyProtocolPeers.join(),
   proxy_https_redirect: settings.redirectsToHttps,
   proxy_upstream_ca: settings.upstreamCa,
   proxy_max_timeout: formatDuration(settings.maxTimeoutMs),

@@ -46,6 +46,8 @@ function createSite(host: string, options: readonly SiteRoute['options'][]): Rou
       weightedEndpoints: server.endpoint,
       name: formatRouteKey(route),
       options: each,
+      redirect: '',
+      maintenance: false,
       canary: false,
     };
   });

@@ -24,11 +24,24 @@ export interface TemplateCopy {
 
 const computeChecksum = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
-type TrustSettings = Pick<ProxySettings, 'trustedProxies' | 'redirectsToHttps' | 'accessLogFormat'>;
+type TrustSettings = Pick<
+  ProxySettings,
+  'trustedProxies' | 'proxyProtocolPeers' | 'redirectsToHttps' | 'accessLogFormat'
+>;
 
-const digestSettings = ({ trustedProxies, redirectsToHttps, accessLogFormat }: TrustSettings): string =>
+const digestSettings = ({
+  trustedProxies,
+  proxyProtocolPeers,
+  redirectsToHttps,
+  accessLogFormat,
+}: TrustSettings): string =>
   computeChecksum(
-    JSON.stringify([trustedProxies.toSorted(), redirectsToHttps, ...(accessLogFormat === 'json' ? ['json'] : [])]),
+    JSON.stringify([
+      trustedProxies.toSorted(),
+      redirectsToHttps,
+      ...(accessLogFormat === 'json' ? ['json'] : []),
+      ...proxyProtocolPeers.toSorted(),
+    ]),
   );
 
 /** A copy has these settings in its text, so a proxy that is no longer trusted would still be believed. */

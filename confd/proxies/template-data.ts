@@ -1,8 +1,9 @@
 /** Builds the dot of a proxy's template. Each field is computed only if the template reads it. */
 
+import { availableParallelism } from 'node:os';
 import { readFileOrEmpty } from '../../lib/files/read-file.ts';
 import { LIVE_TABLE_EXTENSION } from '../reload/haproxy/live-table.ts';
-import type { Refusals } from '../routes/refusals.ts';
+import { type Refusals, refusePorts, refuseRedirects } from '../routes/refusals.ts';
 import type { TemplateData } from '../templates/go/template-data.ts';
 import type { RouteSource } from '../templates/sources/routes.ts';
 import { listHttpsHosts } from './caddy/https-hosts.ts';
@@ -13,17 +14,22 @@ import { formatTrie, groupSites } from './common/host-groups.ts';
 import type { ProxyOptions, Standalone } from './common/settings.ts';
 import { toSeconds } from './common/setup.ts';
 import { applyIncludes, hasCanaries, type ProxySite, withoutCanaries } from './common/sites.ts';
-import { formatSplitMap } from './haproxy/canary.ts';
+import { formatSplitEntries } from './haproxy/canary.ts';
+import { findConnectionLimit } from './haproxy/connection-limit.ts';
 import { findSecondPassLimits } from './haproxy/fresh-connections.ts';
 import { formatCertificateList, formatRouteMap } from './haproxy/lookup-files.ts';
+import { formatMaintenanceEntries } from './haproxy/maintenance.ts';
 import { listRequestHeaders as listHaproxyHeaders } from './haproxy/request-headers.ts';
 import { formatWorkerIdentity } from './haproxy/worker-identity.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
+import { DEFAULT_PAGE } from './maintenance-page.ts';
 import { type AdaptedSites, adaptSites } from './nginx/adapt-sites.ts';
 import { matchClientCertificateSites } from './nginx/client-certificates.ts';
 import { choosePoolSize } from './nginx/connection-pools.ts';
 import { canRemoveAliases } from './nginx/header-aliases.ts';
+import { CONNECTIONS_PER_WORKER } from './nginx/listeners.ts';
 import { MAIN_FILE } from './nginx/main-file.ts';
+import { splitPage } from './nginx/maintenance.ts';
 import { DEFAULT_TIMEOUT_MS } from '../../model/routes/options.ts';
 import { listInstanceIds } from './nginx/access-log.ts';
 import { canDefineMaps, setsRequestId } from './nginx/request-id.ts';
@@ -43,6 +49,10 @@ export interface DataSources {
   /** Where nginx or Caddy logs requests for counting. */
   readonly countsFile?: string;
   readonly definesRequestIds: boolean;
+  readonly appliesRedirects: boolean;
+  /** Why no TCP route can be served. */
+  readonly tcpObstacle?: string | undefined;
+  readonly maintenancePage?: string;
   readonly canSplit?: () => boolean;
   readonly challenge?: ChallengeData | undefined;
   /** Returns the directory from which Caddy loads the certificates, or '' if there are none. */
@@ -62,11 +72,15 @@ export function buildTemplateData(sources: DataSources): { data: TemplateData; r
     settings.name === 'nginx'
       ? adaptSites(sites, global, sources.definesRequestIds)
       : { sites, global, removesAliases: true };
-  return { data: describe(adapted, sources), refusals };
+  const redirects = sources.appliesRedirects ? [] : refuseRedirects(declared);
+  const ports = sources.tcpObstacle === undefined ? [] : refusePorts(routes.ports(), sources.tcpObstacle);
+  return { data: describe(adapted, sources), refusals: new Map([...refusals, ...redirects, ...ports]) };
 }
 
 function describe({ sites, global, removesAliases }: AdaptedSites, sources: DataSources): TemplateData {
   const { settings, routes, includes, standalone, saveTable, isReserved = () => false } = sources;
+  const { maintenancePage = DEFAULT_PAGE } = sources;
+  const tcpPorts = sources.tcpObstacle === undefined ? routes.ports() : [];
   const httpsHosts = settings.name === 'caddy' ? listHttpsHosts(routes.sites(), isReserved) : [];
   const secured = new Set(httpsHosts);
   const mainFile = settings.name === 'nginx' && standalone === undefined ? readFileOrEmpty(MAIN_FILE) : undefined;
@@ -144,8 +158,23 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
     get routeMap() {
       return saveTable?.(formatRouteMap(sites), 'map') ?? '';
     },
-    get splitMap() {
-      return saveTable?.(formatSplitMap(sites.filter(hasCanaries), settings), LIVE_TABLE_EXTENSION) ?? '';
+    get liveMap() {
+      const text = formatSplitEntries(sites.filter(hasCanaries), settings) + formatMaintenanceEntries(sites);
+      return saveTable?.(text, LIVE_TABLE_EXTENSION) ?? '';
+    },
+    maintenancePage,
+    get maintenanceFile() {
+      return saveTable?.(maintenancePage, 'html') ?? '';
+    },
+    get maintenanceParts() {
+      return sites.some((site) => site.routes.some(({ maintenance }) => maintenance)) ? splitPage(maintenancePage) : [];
+    },
+    tcpPorts,
+    // The ports share half of the connections, so that a route that leads back to its own port cannot starve the sites.
+    get tcpConnectionLimit() {
+      const nginxLimit = (availableParallelism() * CONNECTIONS_PER_WORKER) / 2;
+      const total = settings.name === 'nginx' ? nginxLimit : findConnectionLimit(global) || findConnectionLimit('');
+      return Math.min(Math.ceil(total / 2 / Math.max(1, tcpPorts.length)), 65_535);
     },
     get certificateList() {
       const choices = routes.certificateChoices();

@@ -24,6 +24,8 @@ export interface TemplateFeatures {
   /** Whether nginx's template defines the variables for request IDs, which the data then refers to. */
   readonly definesRequestIds: boolean;
   readonly readsCanaries: boolean;
+  readonly appliesRedirects: boolean;
+  readonly servesPorts: boolean;
 }
 
 export const BUILT_IN: TemplateSource = { isBuiltIn: true, hasStaleSettings: false, outdatedVersion: undefined };
@@ -65,6 +67,8 @@ export function detectFeatures({ isBuiltIn }: TemplateSource, template: Compiled
     answersChallenges: reads('Challenge'),
     definesRequestIds: reads('CanDefineMaps'),
     readsCanaries: reads('Canary'),
+    appliesRedirects: reads('Redirect'),
+    servesPorts: reads('TcpPorts'),
   };
 }
 

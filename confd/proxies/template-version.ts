@@ -1,5 +1,5 @@
 /** One version of a proxy's template, with everything that its output depends on apart from the routes. */
-import type { Refusals } from '../routes/refusals.ts';
+import { type Refusals, UNSERVED_PORTS_REASON } from '../routes/refusals.ts';
 import type { RoutedSite } from '../templates/sources/routes.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { matchReservedHosts } from './caddy/https-hosts.ts';
@@ -19,6 +19,7 @@ export interface TemplateVersion {
   readonly features: TemplateFeatures;
   readonly includes: Includes;
   readonly countsFile: string;
+  readonly maintenancePage: string;
   /** Undefined if no checks may run. */
   readonly checker: CombinationChecker | undefined;
 }
@@ -29,6 +30,7 @@ export interface VersionContext {
   readonly settings: ProxyTemplateSettings;
   readonly files: CompanionFiles;
   readonly canSplit: () => boolean;
+  readonly findTcpObstacle: () => string | undefined;
 }
 
 export interface RenderedRoutes {
@@ -38,8 +40,8 @@ export interface RenderedRoutes {
 }
 
 export function renderVersion(
-  { base, features, includes, countsFile, checker }: TemplateVersion,
-  { proxy, dest, settings, files, canSplit }: VersionContext,
+  { base, features, includes, countsFile, maintenancePage, checker }: TemplateVersion,
+  { proxy, dest, settings, files, canSplit, findTcpObstacle }: VersionContext,
   ...[keys, inputs]: Parameters<CompiledTemplate['render']>
 ): RenderedRoutes & { readonly output: ReturnType<CompiledTemplate['render']> } {
   const { routes } = inputs;
@@ -57,6 +59,9 @@ export function renderVersion(
     saveTable: settings.onOutput ? undefined : files.saveTable,
     countsFile,
     definesRequestIds: features.definesRequestIds,
+    appliesRedirects: features.appliesRedirects,
+    tcpObstacle: findTcpObstacle() ?? (features.servesPorts ? undefined : UNSERVED_PORTS_REASON),
+    maintenancePage,
     canSplit,
     challenge: challenge && describeChallenge(challenge),
     exportCertificates: files.exportCertificates,

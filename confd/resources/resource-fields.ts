@@ -149,6 +149,7 @@ export const Template = z.object({
   proxy_log_format: z.enum(ACCESS_LOG_FORMATS).default(DEFAULT_PROXY_SETTINGS.accessLogFormat),
   proxy_old_worker_timeout: duration.default(DEFAULT_PROXY_SETTINGS.oldWorkerTimeoutMs),
   proxy_trusted_proxies: trustedProxies.default([]),
+  proxy_protocol_from: trustedProxies.default([]),
   proxy_https_redirect: z.boolean().default(DEFAULT_PROXY_SETTINGS.redirectsToHttps),
   proxy_upstream_ca: z.string().regex(UPSTREAM_CA, UPSTREAM_CA_SYNTAX).default(DEFAULT_PROXY_SETTINGS.upstreamCa),
   proxy_max_timeout: duration.default(DEFAULT_PROXY_SETTINGS.maxTimeoutMs),

@@ -391,6 +391,7 @@ class ResourceFile {
         accessLogFormat: fields.proxy_log_format,
         oldWorkerTimeoutMs: fields.proxy_old_worker_timeout,
         trustedProxies: fields.proxy_trusted_proxies,
+        proxyProtocolPeers: fields.proxy_protocol_from,
         redirectsToHttps: fields.proxy_https_redirect,
         upstreamCa: fields.proxy_upstream_ca,
         maxTimeoutMs: fields.proxy_max_timeout,

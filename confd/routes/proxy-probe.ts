@@ -5,7 +5,7 @@
 import { request } from 'node:http';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
 import { describeUnreachable } from './probing/host-probe.ts';
-import { toProbeRequest } from './route-probe.ts';
+import { OWN_HOST, toProbeRequest } from './route-probe.ts';
 
 const INTERVAL_MS = 1_000;
 /**
@@ -13,15 +13,13 @@ const INTERVAL_MS = 1_000;
  * stalled renderer does not blame its proxy.
  */
 export const FAILURES_IN_A_ROW = 3;
-/** The name of the nginx template's own server. A hand-written default server would log every probe. */
-const HOST = '_roster';
 
 /** Never rejects. Resolves with the reason if there is no response. */
 type Ask = () => Promise<string | undefined>;
 
 export function askProxy(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
-    const call = request(toProbeRequest(port, HOST), (response) => {
+    const call = request(toProbeRequest(port, OWN_HOST), (response) => {
       response.on('error', () => {}).resume();
       resolve(undefined);
     });

@@ -2,7 +2,7 @@
 
 import { isProtected } from '../../model/routes/options.ts';
 import { REPORTED_ITEMS_MAX, type RefusedRoute } from '../../model/routing-report.ts';
-import type { RoutedSite, SiteRoute } from '../templates/sources/routes.ts';
+import type { RoutedPort, RoutedSite, SiteRoute } from '../templates/sources/routes.ts';
 
 /** The reason for each route's name. */
 export type Refusals = ReadonlyMap<string, string>;
@@ -13,10 +13,23 @@ export const withoutServers = (route: SiteRoute): SiteRoute => ({
   ...route,
   servers: [],
   weightedEndpoints: '',
+  redirect: '',
+  maintenance: false,
   canary: false,
 });
 
 export const hasOptions = ({ routes }: RoutedSite): boolean => routes.some(({ options }) => options);
+
+export const UNSERVED_PORTS_REASON = 'the template does not serve TCP routes; use the built-in template';
+
+export const refusePorts = (ports: readonly RoutedPort[], reason: string): Refusals =>
+  new Map(ports.flatMap(({ name, isClaimed }) => (isClaimed ? [[name, reason]] : [])));
+
+/** A template that ignores a redirect answers 503, because the route has no servers. */
+export function refuseRedirects(sites: readonly RoutedSite[]): Refusals {
+  const names = sites.flatMap(({ routes }) => routes.flatMap(({ name, redirect }) => (redirect === '' ? [] : name)));
+  return new Map(names.map((name) => [name, 'the template does not apply redirects; use the built-in template']));
+}
 
 export function toRefusedRoutes(refusals: Refusals): RefusedRoute[] {
   const all = [...refusals].map(([route, reason]) => ({ route, reason }));

@@ -16,9 +16,10 @@ import {
 } from '../../model/routes/claims.ts';
 import { RouteOwnership } from '../../model/routes/ownership.ts';
 import { DEFAULT_POLICY, isInDomains } from '../../model/routes/policy.ts';
-import { formatRoute, formatRouteKey, INSTANCE_ROUTES_MAX } from '../../model/routes/route.ts';
+import { formatRoute, formatRouteKey, INSTANCE_ROUTES_MAX, omitOptions } from '../../model/routes/route.ts';
 import { arrangeSites } from '../../model/routes/sites.ts';
 import { buildRouteTable, type RouteOwners, type RouteTable } from '../../model/routes/table.ts';
+import { isTcpRoute } from '../../model/routes/tcp-port.ts';
 import {
   REPORTED_ITEMS_MAX,
   REPORTED_OWNERS_MAX,
@@ -28,14 +29,15 @@ import {
 } from '../../model/routing-report.ts';
 import type { OwnerRecord } from '../../model/routes/owner-record.ts';
 import type { AnalysisRecord } from '../../model/traffic/analysis-records.ts';
-import type { CertificateSet, RoutedSite } from '../templates/sources/routes.ts';
+import type { CertificateSet, RoutedPort, RoutedSite } from '../templates/sources/routes.ts';
 import { AddressGuard } from './address-guard.ts';
 import { lookUpUsers } from './address-users.ts';
 import { AdmissionGate } from './admission-gate.ts';
 import { DecisionStore } from './decision-store.ts';
 import { type HttpsOptions, SiteCertificates } from './https/site-certificates.ts';
 import { OwnerGuard } from './owner-guard.ts';
-import { type Refusals, refuseOptions } from './refusals.ts';
+import { listPortViews } from './port-view.ts';
+import { type Refusals, refuseOptions, refusePorts, refuseRedirects, UNSERVED_PORTS_REASON } from './refusals.ts';
 import { RouteMemory } from './route-memory.ts';
 import { RouteProbe } from './route-probe.ts';
 import { toSiteView } from './site-view.ts';
@@ -73,6 +75,7 @@ export interface ServedRoutes {
   /** For a template that does not apply options. */
   readonly sites: readonly RoutedSite[];
   readonly sitesWithOptions: readonly RoutedSite[];
+  readonly ports: readonly RoutedPort[];
   /** The services that declare routes, each with the IDs of the held instances that receive traffic. */
   readonly services: ReadonlyMap<string, readonly string[]>;
 }
@@ -234,11 +237,18 @@ export class RouteCatalog {
       toSiteView(site, findCertificate, isInDomains(site.host, domains) ? thumbprint : ''),
     );
     const declared = views.filter(({ routes }) => routes.some(({ inherited }) => !inherited));
-    this.#probe?.update(new Map(declared.map(({ host, digest, routesDigest }) => [host, [digest, routesDigest]])));
-    this.https?.setRoutes(full.routes);
+    const ports = listPortViews(table.routes, this.#policy);
+    const answers = new Map(declared.map(({ host, digest, routesDigest }) => [host, [digest, routesDigest]]));
+    for (const { name, isClaimed } of ports) if (isClaimed) answers.set(name, []);
+    this.#probe?.update(answers);
+    this.https?.setRoutes(full.routes.filter(({ route }) => !isTcpRoute(route.host)));
     const plain = refuseOptions(views);
-    this.#refusals = plain.refusals;
-    return { sites: plain.sites, sitesWithOptions: views, services };
+    this.#refusals = new Map([
+      ...plain.refusals,
+      ...refuseRedirects(views),
+      ...refusePorts(ports, UNSERVED_PORTS_REASON),
+    ]);
+    return { sites: plain.sites, sitesWithOptions: views, ports, services };
   }
 
   async close(): Promise<void> {
@@ -289,7 +299,7 @@ export class RouteCatalog {
     for (const name of this.#source.names()) {
       const { claims, problems } = this.#getClaims(name);
       for (const { route } of claims) declared.add(`${formatRouteKey(route)},${name}`);
-      for (const { route, kind } of problems) if (kind === 'rejected') declared.add(`${route.split(':')[0]},${name}`);
+      for (const { route, kind } of problems) if (kind === 'rejected') declared.add(`${omitOptions(route)},${name}`);
     }
     return ({ route, service }) => declared.has(`${route},${service}`);
   }

@@ -5,6 +5,7 @@
 import { type RequestOptions, request } from 'node:http';
 import type { Logger } from '../../lib/log/log.ts';
 import { ProblemLog } from '../../lib/log/problem-log.ts';
+import { isTcpRoute } from '../../model/routes/tcp-port.ts';
 import { REPORTED_ITEMS_MAX, type UnservedHost } from '../../model/routing-report.ts';
 import {
   describeUnreachable,
@@ -21,10 +22,16 @@ export const PROBE_HEADER = 'X-Roster-Probe';
 /** Matches a configuration that answers probes. nginx spells the header with underscores. */
 export const PROBE_RULE = new RegExp(PROBE_HEADER.replaceAll('-', '[-_]'), 'i');
 
+/** The name of the nginx template's own server. A hand-written default server would log every probe. */
+export const OWN_HOST = '_roster';
+
+/** Connections to this address never start with a PROXY header. */
+export const PROBE_ADDRESS = '127.0.0.1';
+
 export function toProbeRequest(port: number, host: string): RequestOptions {
   const headers = { host, [PROBE_HEADER]: '1' };
   return {
-    host: '127.0.0.1',
+    host: PROBE_ADDRESS,
     port,
     method: 'OPTIONS',
     headers,
@@ -55,11 +62,13 @@ export class RouteProbe extends HostProbe {
   }
 
   protected override probe(host: string): Promise<ProbeFailure | undefined> {
+    // A connection to a TCP route would reach its instance. The confirmed reload has opened the port, so any answer will do.
+    const isTcp = isTcpRoute(host);
     return new Promise((resolve) => {
-      const call = request(toProbeRequest(this.#port, toProbedName(host)), (response) => {
+      const call = request(toProbeRequest(this.#port, isTcp ? OWN_HOST : toProbedName(host)), (response) => {
         // A digest is too short to be split, and another site's response may be of any size.
         const finish = (chunk?: Buffer): void => {
-          const isServed = chunk !== undefined && this.getAnswers(host).includes(chunk.toString());
+          const isServed = isTcp || (chunk !== undefined && this.getAnswers(host).includes(chunk.toString()));
           resolve(isServed ? undefined : { reason: describeWrongAnswer(response.statusCode), isUnreachable: false });
           call.destroy();
         };

@@ -1,6 +1,6 @@
 /** Converts sites to the data that templates see. */
 import { createHash } from 'node:crypto';
-import type { Claim } from '../../model/routes/claims.ts';
+import { type Claim, isInMaintenance } from '../../model/routes/claims.ts';
 import { formatRouteKey } from '../../model/routes/route.ts';
 import type { Site } from '../../model/routes/sites.ts';
 import { formatUpstreamName, listServers, repeatByWeight } from '../../model/routes/upstream.ts';
@@ -26,7 +26,8 @@ function toRouteView(claim: Claim): SiteRoute {
   const { route, service, usable } = claim;
   const cached = routeViews.get(claim);
   if (cached !== undefined) return cached;
-  const servers = listServers(usable);
+  const redirect = route.options?.redirect ?? '';
+  const servers = redirect === '' ? listServers(usable) : [];
   const view = {
     path: route.path || '/',
     pattern: escapeDots(route.path),
@@ -37,7 +38,9 @@ function toRouteView(claim: Claim): SiteRoute {
     servers,
     weightedEndpoints: repeatByWeight(servers).join(' '),
     name: formatRouteKey(route),
-    options: route.options ?? (false as const),
+    options: (redirect === '' && route.options) || (false as const),
+    redirect,
+    maintenance: isInMaintenance(claim),
     canary: toCanaryView(claim, servers) ?? (false as const),
   };
   routeViews.set(claim, view);
@@ -74,7 +77,7 @@ function buildSiteView(site: Site, host: string, certificate: string, thumbprint
   ];
   const routesDigest = hash([
     host + thumbprint,
-    routes.map(({ upstream, strip, options }) => [upstream, strip, ...(options ? [options] : [])]),
+    routes.map(({ upstream, strip, options, redirect }) => [upstream + redirect, strip, ...(options ? [options] : [])]),
   ]);
   return {
     host,

@@ -11,7 +11,7 @@ import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { TrackingReader } from '../keys/reader.ts';
 import type { ServedRoutes } from '../routes/route-catalog.ts';
-import type { CertificateSet, RoutedSite, RouteSource } from '../templates/sources/routes.ts';
+import type { CertificateSet, RoutedPort, RoutedSite, RouteSource } from '../templates/sources/routes.ts';
 import type { InstanceView, ServiceQuery, ServiceSource, ServiceSummary } from '../templates/sources/services.ts';
 import { collectTags } from './list-index.ts';
 import { NodeReader } from './node-reader.ts';
@@ -143,6 +143,10 @@ export class ServiceReader implements ServiceSource, RouteSource {
 
   sitesWithOptions(): readonly RoutedSite[] {
     return this.#readRoutes()?.sitesWithOptions ?? [];
+  }
+
+  ports(): readonly RoutedPort[] {
+    return this.#readRoutes()?.ports ?? [];
   }
 
   #readRoutes(): ServedRoutes | undefined {

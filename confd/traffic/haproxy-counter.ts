@@ -1,6 +1,7 @@
 /** Reads the counters that HAProxy keeps anyway, so the cost does not depend on the number of requests. */
 import type { Attempts } from '../../model/traffic/route-watch.ts';
 import { HaproxySession } from '../reload/haproxy/session.ts';
+import { isTcpUpstream } from '../routes/port-view.ts';
 import { type BackendCounts, type RequestCounter, STATUS_CLASSES, type StatusCounts } from './counts.ts';
 
 /** All backends and servers. */
@@ -53,6 +54,8 @@ export class HaproxyCounter implements RequestCounter {
       // A quoted cell, such as the result of a check, may contain commas.
       const cells = (line.includes('"') ? line.replace(/"[^"]*"/g, '') : line).split(',');
       const read = (name: string): string => cells[indexes.get(name) ?? -1] ?? '';
+      // A TCP route has no requests, so only its failures would be counted.
+      if (isTcpUpstream(read('pxname'))) continue;
       const key = `${read('pxname')} ${read('svname')}`;
       const now = mapColumns((name) => Number(read(name)) || 0);
       const before = this.#last === undefined ? now : this.#last.pid === pid ? this.#last.rows.get(key) : undefined;

@@ -1,5 +1,5 @@
 /** The problems of declared routes, in words. */
-import { ROUTE_STATE_LABELS } from '../../model/fleet/route-status.ts';
+import { adaptLabel, ROUTE_STATE_LABELS } from '../../model/fleet/route-status.ts';
 import { groupBy } from '../../model/grouping.ts';
 import { escapeInvisible, fromText } from '../store/bytes.ts';
 import { t } from '../text/text.ts';
@@ -20,7 +20,7 @@ export function describeRouteProblems(all: readonly RouteSource[]): FleetProblem
       worst.kind === 'outage'
         ? (['unavailable', [worst.cause]] as const)
         : [worst.outcome.state, worst.outcome.reasons];
-    const cause = escapeInvisible(`${ROUTE_STATE_LABELS[state]}: ${causes.join('; ')}`);
+    const cause = escapeInvisible(`${adaptLabel(ROUTE_STATE_LABELS[state], worst.route.route)}: ${causes.join('; ')}`);
     return {
       ...standFor(own),
       ...toHeadline(buildPhrase(text, values)),

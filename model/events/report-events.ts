@@ -3,7 +3,7 @@ import { type CertificateReport, describeProblem } from '../certificate-report.t
 import { getRecordName, isPathOf, parseRecordKey } from '../certificates/record-keys.ts';
 import { parseEnvelope } from '../certificates/records.ts';
 import { NODES_PREFIX, parseNodeKey, parseNodeRecord } from '../fleet/node-record.ts';
-import { isRouteProblem, ROUTE_STATE_LABELS, type RouteState } from '../fleet/route-status.ts';
+import { adaptLabel, isRouteProblem, ROUTE_STATE_LABELS, type RouteState } from '../fleet/route-status.ts';
 import { InvalidRecord } from '../invalid-record.ts';
 import { PUBLISHED_PREFIX, parsePublishedTemplate, parsePublisherNode } from '../renderer-report.ts';
 import { parseVerdict, VERDICT_OUTCOMES } from '../traffic/analysis-records.ts';
@@ -20,6 +20,7 @@ import {
   type TimelineEvent,
   toKeyText,
 } from './event.ts';
+import { omitOptions } from '../routes/route.ts';
 
 /** What a report says about one subject. An event is a change of `state`. */
 interface Condition extends Pick<EventFields, 'service' | 'detail'> {
@@ -93,7 +94,7 @@ function toRouteCondition(service: string, node: string, { route, state, reason 
   const isProblem = known === 'unserved' || isRouteProblem(known);
   return {
     // `partial` accompanies another state. A route with other options is the same route.
-    id: `${state === 'partial' ? state : 'route'} ${route.replace(/:.*/s, '')}`,
+    id: `${state === 'partial' ? state : 'route'} ${omitOptions(route)}`,
     state: isProblem || isEmptyState(state) ? state : known === 'active' ? '' : undefined,
     // The last instance's own event says whether it left through a failure.
     problem: isEmptyState(state) ? 'route-emptied' : 'route-problem',
@@ -102,7 +103,7 @@ function toRouteCondition(service: string, node: string, { route, state, reason 
     service,
     subject: route,
     nodes: [node],
-    detail: isProblem ? [ROUTE_STATE_LABELS[known], reason].filter(Boolean).join(': ') : '',
+    detail: isProblem ? [adaptLabel(ROUTE_STATE_LABELS[known], route), reason].filter(Boolean).join(': ') : '',
   };
 }
 

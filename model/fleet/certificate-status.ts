@@ -12,6 +12,7 @@ import { type CertificateSummary, parseEnvelope } from '../certificates/records.
 import { compareCodeUnits, groupBy } from '../grouping.ts';
 import { isOneOf } from '../json.ts';
 import { toWildcard } from '../routes/route.ts';
+import { isTcpRoute } from '../routes/tcp-port.ts';
 import type { ServiceRoutes } from '../traffic/records.ts';
 import { addServiceReports, type LoadBalancer, listLoadBalancers, mayBelongTo } from './load-balancers.ts';
 import type { NodeStatus } from './node-status.ts';
@@ -209,7 +210,7 @@ function mergeFindings(findings: readonly Finding[], total: number): Omit<Certif
 }
 
 /** Returns '' for a route without a host. */
-export const extractHost = (route: string): string => route.replace(/[/:].*/s, '');
+export const extractHost = (route: string): string => (isTcpRoute(route) ? '' : route.replace(/[/:].*/s, ''));
 
 /**
  * Returns a function that finds the status for a host or route: that of the host itself, or else of its wildcard. If

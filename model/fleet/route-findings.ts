@@ -2,6 +2,7 @@
 import { groupBy } from '../grouping.ts';
 import { isRouteProblem, type RouteOutcome, type RouteStatus } from './route-status.ts';
 import { listFailing, type ServiceFinding } from './traffic.ts';
+import { omitOptions } from '../routes/route.ts';
 
 export interface JudgedRoute extends RouteStatus {
   /** What real requests show. */
@@ -15,7 +16,7 @@ export function addFindings(statuses: readonly RouteStatus[], findings: readonly
   const byRoute = groupBy(findings, ({ service, route }) => `${service} ${route}`);
   return statuses.map((status) => {
     // A finding names its route without the options.
-    const own = byRoute.get(`${status.service} ${status.route.replace(/:.*/s, '')}`) ?? [];
+    const own = byRoute.get(`${status.service} ${omitOptions(status.route)}`) ?? [];
     return { ...status, findings: isAccepted(status) ? own : [] };
   });
 }

@@ -1,7 +1,7 @@
 /** The renderers that serve routes, and whether their reports confirm what the store's instances call for. */
 import { groupBy } from '../grouping.ts';
 import { isReloadConfirmed, type PublishedTemplate } from '../renderer-report.ts';
-import { formatRouteKey, type Route } from '../routes/route.ts';
+import { formatRouteKey, omitOptions, type Route } from '../routes/route.ts';
 import type { RoutingReport } from '../routing-report.ts';
 import type { InstanceRecord } from '../services/layout.ts';
 import type { NodeStatus, ProcessStatus } from './node-status.ts';
@@ -31,7 +31,7 @@ export interface RouteRenderer {
 
 /** Returns a doubt if the proxy of the renderer `name` has not answered for the route's host. */
 export function findProbeDoubt(name: string, routing: RoutingReport, route: string): RouteDoubt | undefined {
-  const routeHost = route.replace(/[/:].*/s, '');
+  const routeHost = omitOptions(route).replace(/\/.*/s, '');
   const unserved = routing.unserved?.find(({ host = routeHost }) => host === routeHost);
   if (unserved === undefined) return undefined;
   if (unserved.reason === undefined)
@@ -51,7 +51,7 @@ export function findOptionProblem(
 
 /** Assumed without a report, so that every possible conflict is shown. */
 export const PERMISSIVE_ROUTING: RoutingReport = {
-  policy: { domains: {}, allowHostless: true, allowLoopback: true },
+  policy: { domains: {}, allowHostless: true, allowLoopback: true, tcpPorts: 'any' },
   retained: [],
   held: [],
   refused: [],

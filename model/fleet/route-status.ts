@@ -3,9 +3,17 @@ import { append, compareCodeUnits, compareNames, groupBy } from '../grouping.ts'
 import { InvalidRecord } from '../invalid-record.ts';
 import { isOneOf } from '../json.ts';
 import { collectClaims, declaresRoutes, type RoutedInstance, type RouteProblem } from '../routes/claims.ts';
-import { formatRoute, formatVariant, parseRoute, parseRouteOrPlaceholder } from '../routes/route.ts';
+import {
+  formatRoute,
+  formatVariant,
+  isRedirect,
+  omitOptions,
+  parseRoute,
+  parseRouteOrPlaceholder,
+} from '../routes/route.ts';
 import { arrangeSites } from '../routes/sites.ts';
 import { buildRouteTable, isPlaceholder, type RouteOwners, type RouteTable } from '../routes/table.ts';
+import { isTcpRoute } from '../routes/tcp-port.ts';
 import { REPORTED_OWNERS_MAX, type RoutingReport } from '../routing-report.ts';
 import type { ServiceState } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
@@ -50,6 +58,10 @@ export const ROUTE_STATE_LABELS: Readonly<Record<RouteState, string>> = {
   refused: 'refused (503)',
   unknown: 'unknown',
 };
+
+/** A TCP route closes the connection where another route answers 503. `label` may be translated. */
+export const adaptLabel = (label: string, route: string): string =>
+  isTcpRoute(route) ? label.replace(/ ?[(（]503[)）]/, '') : label;
 
 /** Whether the state is the declaration's own fault, as opposed to that of its instances or a renderer. */
 export const isRouteProblem = (state: RouteState): boolean => PROBLEM_STATES.some((each) => each === state);
@@ -301,7 +313,7 @@ function evaluateRouting(
     routing,
   );
   if (owners.size < REPORTED_OWNERS_MAX) return findings;
-  const toKey = ({ route }: Declaration): string => route.replace(/:.*/s, '');
+  const toKey = ({ route }: Declaration): string => omitOptions(route);
   const contested = new Set(findings.filter(({ state }) => state === 'conflict').map(toKey));
   return findings.map((each) =>
     contested.has(toKey(each)) && !owners.has(toKey(each))
@@ -315,7 +327,7 @@ export function describeTable(table: RouteTable, routing: RoutingReport): Findin
   // A placeholder is reported as an invalid route for as long as it has instances.
   const listed = table.routes.filter((claim) => !isPlaceholder(claim) || claim.instances.length === 0);
   const served = listed.map(({ route, service, instances, usable }): Finding => {
-    const state = usable.length > 0 ? 'active' : instances.length > 0 ? 'unavailable' : 'retained';
+    const state = usable.length > 0 || isRedirect(route) ? 'active' : instances.length > 0 ? 'unavailable' : 'retained';
     return {
       route: formatRoute(route),
       service,

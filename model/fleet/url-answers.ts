@@ -2,7 +2,7 @@
 import { compareNames } from '../grouping.ts';
 import type { RoutedInstance } from '../routes/claims.ts';
 import { matchRequest, type PathFault, type RouteRequest } from '../routes/match.ts';
-import { formatRoute, formatRouteKey, formatVariant, parseRouteOrPlaceholder } from '../routes/route.ts';
+import { formatRoute, formatRouteKey, formatVariant, isRedirect, parseRouteOrPlaceholder } from '../routes/route.ts';
 import { arrangeSites } from '../routes/sites.ts';
 import { isPlaceholder } from '../routes/table.ts';
 import { formatEndpoint } from '../services/instance.ts';
@@ -25,7 +25,7 @@ export interface UrlAnswer {
   /** The renderers with this answer. Empty if they all agree. */
   readonly renderers: readonly string[];
   /** Set if the proxy answers by itself. */
-  readonly status?: 400 | 404 | 503 | undefined;
+  readonly status?: 308 | 400 | 404 | 503 | undefined;
   readonly fault?: PathFault | undefined;
   readonly route?: string | undefined;
   readonly service?: string | undefined;
@@ -73,8 +73,9 @@ function answerRequest(
   if (claim === undefined) return { status: fault === undefined ? 404 : 400, fault, ...nobody };
   const { route, service, usable } = claim;
   const declaration = { route: formatRoute(route), service };
-  if (usable.length === 0 || findOptionProblem(routing, route)?.state === 'refused')
-    return { status: 503, ...declaration, ...nobody };
+  const isRefused = findOptionProblem(routing, route)?.state === 'refused';
+  if (isRedirect(route) && !isRefused) return { status: 308, ...declaration, ...nobody };
+  if (usable.length === 0 || isRefused) return { status: 503, ...declaration, ...nobody };
   const id = formatId(declaration);
   return {
     ...declaration,

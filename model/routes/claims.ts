@@ -6,7 +6,15 @@ import type { Instance } from '../services/instance.ts';
 import type { AnalysisRecord } from '../traffic/analysis-records.ts';
 import { mergeOptions, NO_OPTIONS } from './options.ts';
 import { findAddressRejection, findRouteRejection } from './policy.ts';
-import { formatRoute, formatRouteKey, formatVariant, parseDeclaredRoutes, type Route, toPlaceholder } from './route.ts';
+import {
+  formatRoute,
+  formatRouteKey,
+  formatVariant,
+  isRedirect,
+  parseDeclaredRoutes,
+  type Route,
+  toPlaceholder,
+} from './route.ts';
 
 const QUOTED_ROUTE_CHARS_MAX = 100;
 const PLACEHOLDER_EFFECT = 'without a valid declaration, the route answers 503';
@@ -86,6 +94,10 @@ export function collectClaims(
   return { claims: [...byKey.values()].flatMap((own) => toClaims(service, own)), problems: [...problems.values()] };
 }
 
+/** Whether the proxy answers the route's requests with the maintenance page. */
+export const isInMaintenance = ({ route, usable, instances }: Claim): boolean =>
+  usable.length === 0 && !isRedirect(route) && instances.some(({ state }) => state === 'maintenance');
+
 const isInUse = (instance: RoutedInstance): boolean => isUsable(instance) && instance.weight > 0;
 
 /** Returns one claim for each variant of a host and path. They all get the snippets that any of them asks for. */
@@ -99,9 +111,9 @@ function toClaims(service: string, all: readonly Declaration[]): Claim[] {
     const route = alike[0]?.route;
     if (route === undefined) return [];
     const instances = [...new Set(alike.map(({ instance }) => instance))].sort((a, b) => compareCodeUnits(a.id, b.id));
-    const { grpc, https, isInvalid } = route.options ?? NO_OPTIONS;
+    const { grpc, https, isInvalid, redirect } = route.options ?? NO_OPTIONS;
     if (isInvalid) return { route, service, instances, usable: [] };
-    const options = mergeOptions([{ ...(shared ?? NO_OPTIONS), grpc, https }]);
+    const options = redirect === undefined ? mergeOptions([{ ...(shared ?? NO_OPTIONS), grpc, https }]) : route.options;
     return { route: { ...route, options }, service, instances, usable: instances.filter(isInUse) };
   });
 }

@@ -11,6 +11,8 @@ export interface RouteOptions {
   readonly snippets: readonly string[];
   /** Set if an option was not understood. It may have asked for a snippet, so the route is never served. */
   readonly isInvalid: boolean;
+  /** The host to which the proxy redirects, instead of forwarding. It excludes the other options. */
+  readonly redirect?: string;
 }
 
 /** How long a proxy waits for an instance's response, unless the route sets `timeout`. */
@@ -49,7 +51,7 @@ function parseOption(word: string): Partial<RouteOptions> | InvalidRecord {
   const [, name, value = ''] = /^(use|timeout)(?:=(.*))?$/s.exec(word) ?? [];
   if (name === undefined)
     return new InvalidRecord(
-      'unknown option; the options are strip, sticky, grpc, https, timeout=DURATION and use=NAME',
+      'unknown option; the options are strip, sticky, grpc, https, timeout=DURATION, use=NAME and redirect=HOST',
     );
   if (name === 'use')
     return SNIPPET_NAME.test(value)
@@ -79,8 +81,9 @@ export function mergeOptions(list: readonly (RouteOptions | undefined)[]): Route
 
 /** Each option is preceded by a colon. */
 export function formatOptions(options = NO_OPTIONS): string {
-  const { timeoutMs, snippets, isInvalid } = options;
+  const { timeoutMs, snippets, isInvalid, redirect } = options;
   if (isInvalid) return ':invalid';
+  if (redirect !== undefined) return `:redirect=${redirect}`;
   const unit = (['h', 'm'] as const).find((name) => timeoutMs % UNIT_MS[name] === 0) ?? 's';
   const words = [
     ...FLAGS.filter((flag) => options[flag]),

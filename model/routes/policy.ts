@@ -3,6 +3,7 @@ import { InvalidRecord } from '../invalid-record.ts';
 import type { RoutePolicy } from '../routing-report.ts';
 import { classifyAddress } from './address-class.ts';
 import { isWildcard, parseHost, type Route } from './route.ts';
+import { isTcpRoute, parseTcpHost, readTcpPort } from './tcp-port.ts';
 
 /** Stands for every host outside the other assigned domains. */
 export const ANY_DOMAIN = '*';
@@ -16,7 +17,7 @@ export function parseDomains(items: readonly string[]): RoutePolicy['domains'] |
   for (const item of items) {
     const at = item.indexOf('=');
     if (at !== -1) {
-      const domain = parseDomain(item.slice(0, at));
+      const domain = (isTcpRoute(item) ? parseTcpHost : parseDomain)(item.slice(0, at));
       if (domain instanceof InvalidRecord) return new InvalidRecord(`${JSON.stringify(item)}: ${domain.reason}`);
       services = domains.get(domain) ?? [];
       domains.set(domain, services);
@@ -61,11 +62,14 @@ export function findRouteRejection(
   { host }: Pick<Route, 'host'>,
 ): string | undefined {
   if (host === '' && !policy.allowHostless) return 'a route without a host requires --allow-hostless-routes';
+  const { tcpPorts = [] } = policy;
+  if (isTcpRoute(host) && tcpPorts !== 'any' && !tcpPorts.includes(readTcpPort(host)))
+    return `port ${readTcpPort(host)} is not in --allow-tcp-ports`;
   const owners = findOwners(policy, host);
   if (owners === undefined || owners.includes(service)) return undefined;
   const domain = findAssignedDomain(policy, host);
   return domain === ANY_DOMAIN
-    ? '--assign-domain does not give this host to the service'
+    ? `--assign-domain does not give this ${isTcpRoute(host) ? 'port' : 'host'} to the service`
     : `${domain} is assigned to ${owners.join(', ') || 'no service'}`;
 }
 

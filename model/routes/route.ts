@@ -1,9 +1,10 @@
 /**
- * The route grammar: `HOST`, `HOST/PATH` or `/PATH`, optionally followed by options such as `:strip`. A valid route
- * contains no character that is special in a proxy's configuration, so templates can print it unquoted.
+ * The route grammar: `HOST`, `HOST/PATH` or `/PATH`, optionally followed by options such as `:strip`, or else `tcp:PORT`.
+ * A valid route contains no character that is special in a proxy's configuration, so templates can print it unquoted.
  */
 import { InvalidRecord } from '../invalid-record.ts';
 import { formatOptions, NO_OPTIONS, parseOptions, type RouteOptions, SNIPPET_NAME } from './options.ts';
+import { isTcpRoute, parseTcpHost } from './tcp-port.ts';
 
 export const INSTANCE_ROUTES_MAX = 64;
 export const HOST_CHARS_MAX = 253;
@@ -12,12 +13,14 @@ export const PATH_CHARS_MAX = 128;
 export const ROUTE_CHARS_MAX = 400;
 
 const STRIP_OPTION = 'strip';
+const REDIRECT_OPTION = /^redirect(?:=|$)/;
+const REDIRECT_SYNTAX = 'redirect= takes one host, without a scheme or a path; the request keeps its own';
 const HOST_LABEL = /^[a-z\d](?:[a-z\d-]{0,61}[a-z\d])?$/i;
 /** RFC 3986's unreserved characters, which never need percent-encoding. */
 const PATH_SEGMENT = /^[\w.~-]+$/;
 
 export interface Route {
-  /** Lowercase, without a trailing dot. Starts with `*.` for a wildcard, and is empty for a route without a host. */
+  /** Lowercase, without a trailing dot. Starts with `*.` for a wildcard, and is empty for a route without a host. See also tcp-port.ts. */
   readonly host: string;
   /** Without a trailing slash, so the root is empty. */
   readonly path: string;
@@ -35,18 +38,41 @@ export interface InvalidRoute {
 }
 
 export function parseRoute(text: string): Route | InvalidRecord {
-  const [targetText = '', ...words] = text.split(':');
+  const [targetText, ...words] = splitOptions(text);
   if (text.includes(',') && text.includes('use='))
     return new InvalidRecord('separate snippets with colons, as in HOST:use=a:use=b');
   if (/^["'`]|["'`]$/.test(text)) return new InvalidRecord('remove the quotes');
   if (/[ \t;]/.test(text))
     return new InvalidRecord('a route cannot contain spaces or semicolons; separate routes with commas');
+  if (isTcpRoute(text) && words.length > 0) return new InvalidRecord('a TCP route takes no options');
+  if (/:redirect=\w+:\/\//.test(text)) return new InvalidRecord(REDIRECT_SYNTAX);
   const target = findUrlSyntax(text) ?? parseTarget(targetText);
   if (target instanceof InvalidRecord) return target;
   if (text.length > ROUTE_CHARS_MAX) return new InvalidRecord(`the route is longer than ${ROUTE_CHARS_MAX} characters`);
+  if (words.some((word) => REDIRECT_OPTION.test(word))) return parseRedirect(target, words);
   const options = parseOptions(words.filter((word) => word !== STRIP_OPTION));
   if (options instanceof InvalidRecord) return options;
   return { ...target, strip: words.includes(STRIP_OPTION) && target.path !== '', ...(options && { options }) };
+}
+
+/** Returns the text that precedes the options, followed by each option. */
+export function splitOptions(text: string): [target: string, ...options: string[]] {
+  const [first = '', ...rest] = text.split(':');
+  return isTcpRoute(text) ? [`${first}:${rest[0]}`, ...rest.slice(1)] : [first, ...rest];
+}
+
+export const omitOptions = (text: string): string => splitOptions(text)[0];
+
+function parseRedirect(
+  source: Pick<Route, 'host' | 'path'>,
+  [word = '', ...others]: readonly string[],
+): Route | InvalidRecord {
+  const redirect = parseHost(word.replace(REDIRECT_OPTION, ''));
+  if (others.length > 0) return new InvalidRecord('a redirect takes no port, and no other options');
+  if (redirect instanceof InvalidRecord || isWildcard(redirect)) return new InvalidRecord(REDIRECT_SYNTAX);
+  if (source.host === '' || source.host === redirect)
+    return new InvalidRecord('a redirect needs two different hosts, as in www.example.com:redirect=example.com');
+  return { ...source, strip: false, options: { ...NO_OPTIONS, redirect } };
 }
 
 /** Like {@link parseRoute}, but a valid host and path suffice for an {@link InvalidRoute.placeholder}. */
@@ -54,7 +80,9 @@ export function parseRouteOrPlaceholder(text: string): Route | undefined {
   const route = parseRoute(text);
   if (!(route instanceof InvalidRecord)) return route;
   // A path already matches everything under it.
-  const targetText = /^[^:,]*?(?=\s*:|,.*use=|\/\*:.*use=)/.exec(text.slice(0, ROUTE_CHARS_MAX))?.[0];
+  const targetText = isTcpRoute(text)
+    ? omitOptions(text)
+    : /^[^:,]*?(?=\s*:|,.*use=|\/\*:.*use=)/.exec(text.slice(0, ROUTE_CHARS_MAX))?.[0];
   const target = findUrlSyntax(text) ?? parseTarget(targetText ?? '');
   if (target instanceof InvalidRecord) return undefined;
   return toPlaceholder(target);
@@ -70,17 +98,20 @@ export const toPlaceholder = ({ host, path }: Pick<Route, 'host' | 'path'>): Rou
 
 /** Recognizes the colons that start no option. */
 function findUrlSyntax(text: string): InvalidRecord | undefined {
+  if (isTcpRoute(text)) return undefined;
+  if (/^tcp:\/\//i.test(text)) return new InvalidRecord('write a TCP route as tcp:PORT');
   if (/^\w+:\/\//.test(text)) return new InvalidRecord('remove the scheme; a route matches both HTTP and HTTPS');
   if (/^\[?[\da-f]*:[\da-f]*:/i.test(text))
     return new InvalidRecord('a route cannot match an IPv6 address; use a hostname');
-  if (/^[^/:]*:\d+(?:[/:]|$)/.test(text)) return new InvalidRecord('remove the port; a route matches every port');
+  if (/^[^/:]*:\d+(?:[/:]|$)/.test(text))
+    return new InvalidRecord('remove the port; a route matches every port, and a TCP route is tcp:PORT');
   return undefined;
 }
 
 function parseTarget(text: string): Pick<Route, 'host' | 'path'> | InvalidRecord {
   if (text === '') return new InvalidRecord('expected HOST, HOST/PATH or /PATH');
   const [, hostText = '', pathText = ''] = /^([^/]*)(.*)$/s.exec(text) ?? [];
-  const host = hostText === '' ? '' : parseHost(hostText);
+  const host = isTcpRoute(text) ? parseTcpHost(text) : hostText === '' ? '' : parseHost(hostText);
   if (host instanceof InvalidRecord) return host;
   const path = parsePath(pathText);
   return path instanceof InvalidRecord ? path : { host, path };
@@ -143,7 +174,7 @@ export function splitRoutes(text: string): string[] {
 
 /** A host without a dot is taken for a snippet's name, unless the route's own host has none either. */
 function continuesRoute(route: string, item: string): boolean {
-  const name = item.replace(/:.*/s, '').toLowerCase();
+  const name = omitOptions(item).toLowerCase();
   const takesSnippets = /^(?:\/|[^/:.]*\.).*:use=/s.test(route.slice(0, ROUTE_CHARS_MAX));
   const isSnippetName = takesSnippets && SNIPPET_NAME.test(name) && name !== 'localhost';
   return isSnippetName || /^(?::.*)?use=/s.test(item);
@@ -171,6 +202,9 @@ export function parseDeclaredRoutes(texts: readonly string[] = []): { routes: Ro
 /** Completes a sentence that starts with the route. */
 export const describeInvalidRoute = ({ reason, placeholder }: InvalidRoute): string =>
   `${placeholder === undefined ? 'is skipped' : 'is not served'}: ${reason}`;
+
+/** Such a route needs no instance in use. */
+export const isRedirect = ({ options }: Route): boolean => options?.redirect !== undefined;
 
 export const isWildcard = (host: string): boolean => host.startsWith('*.');
 

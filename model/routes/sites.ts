@@ -8,6 +8,7 @@ import type { Claim, RouteProblem } from './claims.ts';
 import { ANY_DOMAIN, findOwners } from './policy.ts';
 import { isWildcard, isWithinPath, parseHost, toWildcard } from './route.ts';
 import { admitClaims, describeProblem, type RouteTable, toDemand } from './table.ts';
+import { isTcpRoute } from './tcp-port.ts';
 
 /** Like the table's own limit, for the repeated routes. */
 export const INHERITED_COST_MAX = 30_000;
@@ -36,7 +37,9 @@ export function arrangeSites(
   policy: RoutePolicy,
   certificateNames: readonly string[] = [],
 ): { sites: Site[]; problems: RouteProblem[] } {
-  const longestFirst = routes.toSorted((a, b) => b.route.path.length - a.route.path.length);
+  const longestFirst = routes
+    .filter(({ route }) => !isTcpRoute(route.host))
+    .sort((a, b) => b.route.path.length - a.route.path.length);
   const byHost = groupBy(longestFirst, ({ route }) => route.host);
   const required = [...[...byHost.keys()].map((host) => createSite(host, byHost)), ...createGuards(byHost, policy)];
   const named = new Set(required.flatMap(({ kind, host }) => (kind === 'subdomains' ? [] : host)));
@@ -76,7 +79,7 @@ function createSite(host: string, byHost: RoutesByHost): Site {
 /** Without a site of its own, an assigned domain's requests would reach other services' broader routes. */
 function createGuards(byHost: RoutesByHost, { domains }: RoutePolicy): Site[] {
   return Object.keys(domains)
-    .filter((domain) => domain !== ANY_DOMAIN)
+    .filter((domain) => domain !== ANY_DOMAIN && !isTcpRoute(domain))
     .flatMap((domain) => {
       const isExposed = !byHost.has(domain) && (byHost.has('') || byHost.has(toWildcard(domain)));
       const exact = createSite(domain, byHost);

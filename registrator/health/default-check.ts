@@ -1,6 +1,7 @@
 /** Decides what happens to an instance whose definition has no health check. */
 import { buildCheck, type CheckContext } from '../../health-checks/definition.ts';
 import { createProbeNetwork, type ProbedContainer, refusalProbe } from '../../health-checks/port-probes.ts';
+import { isTcpRoute } from '../../model/routes/tcp-port.ts';
 import type { AgentService } from '../service/service.ts';
 
 /** Shorter than the agent's wait for initial results, so that an unreachable instance is registered with the others. */
@@ -13,7 +14,7 @@ export function withDefaultCheck(
   container?: ProbedContainer,
 ): AgentService {
   if (service.checks?.length) return service;
-  if (!service.routes?.length || service.protocol !== 'tcp' || service.port === 0)
+  if ((service.routes ?? []).every(isTcpRoute) || service.protocol !== 'tcp' || service.port === 0)
     return { ...service, unchecked: true };
   const probe = refusalProbe(service, container, createProbeNetwork(resolve));
   return { ...service, checks: [buildCheck(probe, { timeout: TIMEOUT_MS })] };

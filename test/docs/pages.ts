@@ -65,6 +65,16 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
     reason: 'test/cli/init/proxy.test.ts runs init, and test/e2e/routes/options.test.ts the proxies',
   })),
   {
+    page: 'docs/route-options.md',
+    startsWith: 'roster init renderer --proxy haproxy --proxy-protocol-from',
+    reason: 'test/cli/init/proxy.test.ts runs init, and test/e2e/routes/proxy-protocol.test.ts the proxies',
+  },
+  {
+    page: 'docs/tcp-routes.md',
+    startsWith: 'roster init renderer',
+    reason: 'test/cli/init/proxy.test.ts runs init, and test/e2e/routes/tcp-routes.test.ts the proxies',
+  },
+  {
     page: 'docs/https.md',
     startsWith: 'roster init renderer --endpoints',
     reason: 'test/docs/production.test.ts runs init, and test/e2e/routes/acme.test.ts the proxies',

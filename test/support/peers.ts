@@ -16,6 +16,8 @@ const DEBIAN_PACKAGES = {
   'redis-server': 'redis-server',
   postgres: 'postgresql',
   pgbouncer: 'pgbouncer',
+  sshd: 'openssh-server',
+  git: 'git',
   dockerd: 'docker.io',
   docker: 'docker.io',
   jq: 'jq',

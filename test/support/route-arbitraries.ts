@@ -21,6 +21,8 @@ const hostileFragment = fc.constantFrom(
   ':strip',
   ':use=',
   ':timeout=',
+  ':redirect=',
+  'tcp:',
   ':80',
   'http://',
   '*.',
@@ -70,6 +72,14 @@ export const validRoute: fc.Arbitrary<string> = fc.oneof(
       )
       .map((parts) => parts.join('')),
   },
+  {
+    weight: 2,
+    arbitrary: joinParts(
+      host,
+      label.map((name) => `:redirect=${name}.target.example`),
+    ),
+  },
+  { weight: 2, arbitrary: fc.integer({ min: 1, max: 65_535 }).map((port) => `tcp:${port}`) },
   { weight: 1, arbitrary: fc.constantFrom('/', LONGEST_ROUTE) },
 );
 

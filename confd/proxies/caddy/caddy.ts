@@ -30,6 +30,7 @@ export const caddy: ProxyDefinition = {
     /^\s*admin\s/m.test(texts.get(GLOBAL) ?? '')
       ? '"admin" cannot be changed, because reloads depend on it'
       : findBoundaryFault(texts, (text) => checkCaddyBoundary(text, build)),
+  findTcpObstacle: () => 'Caddy cannot serve TCP routes; use HAProxy or nginx',
   // Earlier versions believe the first address in the header, which the client chooses.
   findTrustRequirement: (build) => (isAtLeast(build, '2.8') ? undefined : 'Caddy 2.8 or later'),
   // Earlier versions cannot add a field to a log line.

@@ -17,6 +17,7 @@ import {
 import { CHOOSE_ID, formatInstanceMap, formatLogDirective, formatLogFields, RETURN_ID } from './access-log.ts';
 import { formatCountsLogger, formatUserIdFields, markSnippetStage } from './counting.ts';
 import { LOCAL_HOST } from './https-hosts.ts';
+import { SHOW_MAINTENANCE_PAGE } from './maintenance.ts';
 
 /**
  * Before 2.11.2, a failed connection attempt closes the request's body, unless this has read it into memory. That has to
@@ -70,14 +71,26 @@ function formatProtocols(build: ProxyBuild): string {
   return `(or (and (not ${globalHas('protocols\\\\s')}) "\\n\\t\\tprotocols h1 h2") "")`;
 }
 
+const toRange = (text: string): string => (text.includes('/') ? text : `${text}/${text.includes(':') ? 128 : 32}`);
+
 /** Caddy applies only one `servers` block to each port, so these settings start the user's blocks too, which may override them. */
-function formatGlobalOptions({ build, trustedProxies, maxTimeoutMs }: TemplateOptions): string {
+function formatGlobalOptions({ build, trustedProxies, proxyProtocolPeers, maxTimeoutMs }: TemplateOptions): string {
   // Since 2.11.5, the defaults would reject large cookies, and end a quiet streaming call after a minute.
   const isStrict = isAtLeast(build, '2.11.5');
   const lines = [
     ...(isAtLeast(build, '2.7') ? ['enable_full_duplex'] : []),
     ...(trustedProxies.length > 0
       ? [`trusted_proxies static ${trustedProxies.join(' ')}`, 'trusted_proxies_strict']
+      : []),
+    ...(proxyProtocolPeers.length > 0
+      ? [
+          'listener_wrappers {',
+          '\tproxy_protocol {',
+          `\t\tallow ${proxyProtocolPeers.map(toRange).join(' ')}`,
+          '\t}',
+          '\ttls',
+          '}',
+        ]
       : []),
     'max_header_size 1MiB',
     'timeouts {',
@@ -160,6 +173,7 @@ export function formatCaddyTemplate(options: TemplateOptions): string {
   const since = (version: string, text: string): string => (isAtLeast(build, version) ? text : '');
   const ifLogging = (text: string): string => (hasAccessLog ? text : `{{if $counts}}${text}{{end}}`);
   const isTrusting = options.trustedProxies.length > 0;
+  const scheme = isTrusting ? '{http.vars.scheme}' : '{scheme}';
   const trustPool = isAtLeast(build, '2.8') ? 'tls_trust_pool file' : 'tls_trusted_ca_certs';
   const skipProbes = `${isAtLeast(build, '2.8') ? 'log_skip' : 'skip_log'} @probe`;
   const logFields = since('2.8', formatLogFields(options));
@@ -281,6 +295,11 @@ health checks, because errors on one URL would count against every instance.
 						keepalive off
 					}
 				}
+{{- else if .Redirect}}
+				@port{{$route}} header_regexp port Host (:[0-9]+)$
+				redir @port{{$route}} ${scheme}://{{.Redirect}}{re.port.1}{uri} 308
+				redir ${scheme}://{{.Redirect}}{uri} 308
+{{- else if and $ .Maintenance}}${SHOW_MAINTENANCE_PAGE}
 {{- else}}
 				respond "Service Unavailable" 503
 {{- end}}

@@ -16,6 +16,8 @@ export interface ProxySettings {
   readonly oldWorkerTimeoutMs: number;
   /** The addresses and ranges whose forwarded headers are believed. */
   readonly trustedProxies: readonly string[];
+  /** The addresses and ranges whose connections start with a PROXY header. Excludes `trustedProxies`. */
+  readonly proxyProtocolPeers: readonly string[];
   readonly redirectsToHttps: boolean;
   /** Verifies the instances of `https` routes: an absolute path, {@link UNVERIFIED_CA}, or empty if undecided. */
   readonly upstreamCa: string;
@@ -30,6 +32,7 @@ export const DEFAULT_PROXY_SETTINGS: Omit<ProxySettings, 'name'> = {
   accessLogFormat: 'default',
   oldWorkerTimeoutMs: 24 * 3_600_000,
   trustedProxies: [],
+  proxyProtocolPeers: [],
   redirectsToHttps: false,
   upstreamCa: '',
   maxTimeoutMs: 24 * 3_600_000,

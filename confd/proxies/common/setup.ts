@@ -73,7 +73,9 @@ export interface ProxyDefinition {
   readonly findOptionFault?: (files: OptionFiles) => string | undefined;
   /** Whether the template can split the requests during a canary analysis. */
   canSplit?(options: TemplateOptions): boolean;
-  /** Names what this build lacks for `--trusted-proxies`. */
+  /** Explains why the proxy cannot serve TCP routes. */
+  findTcpObstacle?(options: TemplateOptions): string | undefined;
+  /** Names what this build lacks for `--trusted-proxies` and `--proxy-protocol-from`. */
   findTrustRequirement?(build: ProxyBuild): string | undefined;
   /** Names what this build lacks for `--proxy-log-format json`. */
   findJsonLogRequirement?(build: ProxyBuild): string | undefined;

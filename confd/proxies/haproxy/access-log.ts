@@ -39,6 +39,26 @@ const JSON_FIELDS = {
   instance_id: quote('srv_name,field(2,_,0)'),
 };
 
+const formatJson = (fields: Readonly<Record<string, string>>): string =>
+  `{${Object.entries(fields)
+    .map(([name, value]) => `"${name}":${value}`)
+    .join()}}`;
+
+export function formatTcpLog(options: TemplateOptions): string {
+  const { time, client, bytes, instance, instance_id } = JSON_FIELDS;
+  const fields = {
+    time,
+    client,
+    bytes,
+    duration: '%Tt%[str(e-3)]',
+    route: quote('var(sess.route)'),
+    instance,
+    instance_id,
+  };
+  if (!options.hasAccessLog) return 'no log';
+  return logsJson(options) ? `log-format '${formatJson(fields)}'` : 'option tcplog';
+}
+
 export interface AccessLog {
   readonly format: string;
   readonly frontendRules: string;
@@ -51,13 +71,12 @@ export interface AccessLog {
 export function formatAccessLog(options: TemplateOptions): AccessLog {
   const { hasAccessLog } = options;
   const isJson = logsJson(options);
-  const json = Object.entries(JSON_FIELDS).map(([name, value]) => `"${name}":${value}`);
   const captures = `
   http-request set-var(txn.method) method,concat()
   http-request set-var(txn.uri) pathq,bytes(0,${URI_BYTES_MAX})`;
   return {
     format: hasAccessLog
-      ? `log-format '${isJson ? `{${json.join()}}` : `${HTTP_LOG} request_id=${quote(ID)}`}'`
+      ? `log-format '${isJson ? formatJson(JSON_FIELDS) : `${HTTP_LOG} request_id=${quote(ID)}`}'`
       : 'no log',
     frontendRules: `${isJson ? captures : ''}
   http-request set-var(txn.request_id) uuid()

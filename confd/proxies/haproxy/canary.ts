@@ -17,7 +17,7 @@ const FIELDS = ['threshold', 'count', 'token', 'cookie', 'backend'] as const;
 const readField = (name: (typeof FIELDS)[number]): string => `var(txn.split),field(${FIELDS.indexOf(name) + 1},/)`;
 
 /** Maps `BACKEND/NUMBER` to a canary's server, and `BACKEND` to its split. */
-export function formatSplitMap(sites: readonly ProxySite[], settings: ProxySettings): string {
+export function formatSplitEntries(sites: readonly ProxySite[], settings: ProxySettings): string {
   let text = '';
   for (const { upstream, canary, inherited } of sites.flatMap(({ routes }) => routes)) {
     if (!canary || inherited) continue;
@@ -29,10 +29,9 @@ export function formatSplitMap(sites: readonly ProxySite[], settings: ProxySetti
   return text;
 }
 
-/** For the frontend. `backend` is a sample with the name of the request's backend. */
-export const formatCanaryRules = (backend: string): string => `
-{{- $splits := $.SplitMap}}
-  http-request set-var(txn.split) '${backend},map_str("{{$splits}}")'
+/** For the frontend. The dot is the table. */
+export const CANARY_RULES = `
+  http-request set-var(txn.split) 'var(txn.backend),map_str("{{.}}")'
   acl split var(txn.split) -m found
   acl picked var(txn.split_pick) -m found
 ${(['threshold', 'count', 'token'] as const).map((name) => `  http-request set-var(txn.split_${name}) ${readField(name)} if split`).join('\n')}
@@ -40,7 +39,7 @@ ${(['threshold', 'count', 'token'] as const).map((name) => `  http-request set-v
   acl pinned req.cook(),strcmp(txn.split_token) -m int eq 0
   acl drawn rand(${DRAW_RANGE}),sub(txn.split_threshold) -m int lt 0
   http-request set-var(txn.split_pick) rand(${DRAW_RANGE}),mod(txn.split_count) if split pinned || split drawn !{ path -m reg -i '${ASSET_PATH}' }
-  http-request set-var(txn.canary) '${readField('backend')},concat(/,txn.split_pick),map_str("{{$splits}}")' if picked
+  http-request set-var(txn.canary) '${readField('backend')},concat(/,txn.split_pick),map_str("{{.}}")' if picked
   http-after-response add-header Set-Cookie "%[${readField('cookie')}]=%[var(txn.split_token)]; ${PIN_ATTRIBUTES}" if split { srv_name,field(1,_) -m end ${CANARY_SUFFIX} } { status lt 500 } { res.hdr(content-type) -m beg -i text/html }
   http-after-response add-header Set-Cookie "%[${readField('cookie')}]=; ${UNPIN_ATTRIBUTES}" if picked { status ge 500 }`;
 

@@ -3,11 +3,10 @@
  * A browser then repeats the request on each of its other connections. These versions therefore pass every unsafe request to
  * themselves over a new loopback connection, where it is the first, and so gets 502, a log line and a count.
  */
-import { readDescriptorLimit } from '../../../lib/host/descriptor-limit.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type TemplateOptions, toSeconds } from '../common/setup.ts';
 import { GLOBAL, type IncludeTexts } from '../includes/include-files.ts';
-import { SECTIONS } from './boundary.ts';
+import { findConnectionLimit } from './connection-limit.ts';
 
 /** Marks the connections that start with a PROXY header, which carries the client's address and the port that it used. */
 const OWN_ADDRESS = '127.0.82.79';
@@ -15,8 +14,6 @@ const OWN_ADDRESS = '127.0.82.79';
 const CONNECTION_FETCHES = /[\s[(](?:ssl_[cf]|fc_|so_(?:id|name)|http_first_req)|%ssl/;
 /** The most common of them, in a condition or an ACL, has an equivalent that holds in both passes. */
 const TLS_TEST = String.raw`([ \t])ssl_fc([ \t]*(?:[}#\r\n]|$))`;
-/** The template's `fd-hard-limit`. */
-export const DESCRIPTORS_MAX = 100_000;
 
 const readsConnection = (include: string): boolean =>
   CONNECTION_FETCHES.test(include.replace(/(?:^|\s)#.*/g, '').replaceAll(new RegExp(TLS_TEST, 'g'), '$1$2'));
@@ -28,18 +25,10 @@ export type SecondPassLimits = {
   readonly passes: number;
 };
 
-/** Returns false if no request may take it. Unless `maxconn` is set, HAProxy allows half as many connections as descriptors. */
+/** Returns false if no request may take it. */
 export function findSecondPassLimits(texts: IncludeTexts): SecondPassLimits | false {
   if (texts.entries().some(([name, text]) => name !== GLOBAL && readsConnection(text))) return false;
-  const lines = (texts.get(GLOBAL) ?? '').split('\n').map((line) => line.match(/[^\s#]+|#/g) ?? []);
-  const end = lines.findIndex(([keyword = '']) => keyword !== 'global' && SECTIONS.has(keyword));
-  // HAProxy uses the first of several lines.
-  const section = lines.slice(0, end === -1 ? undefined : end).reverse();
-  const settings = new Map(section.map(([name, value]) => [name, Number(value)]));
-  const descriptors =
-    settings.get('ulimit-n') ?? Math.min(readDescriptorLimit(), settings.get('fd-hard-limit') ?? DESCRIPTORS_MAX);
-  const maxconn = settings.get('maxconn') ?? descriptors / 2;
-  // A value from the environment is not a number.
+  const maxconn = findConnectionLimit(texts.get(GLOBAL) ?? '');
   return maxconn >= 8 && { connections: Math.floor(maxconn / 2), passes: Math.floor(maxconn / 8) };
 }
 
@@ -53,7 +42,8 @@ export interface FreshConnections {
   readonly backend: string;
 }
 
-export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: TemplateOptions): FreshConnections {
+export function formatFreshConnections(options: TemplateOptions): FreshConnections {
+  const { build, isCopy, httpPort, httpsPort, proxyProtocolPeers } = options;
   // A copy's own directives may read the connection. Only Linux answers on the whole loopback range.
   const isUsed = !isAtLeast(build, '3.0') && !isCopy && process.platform === 'linux';
   const mayPass =
@@ -61,12 +51,14 @@ export function formatFreshConnections({ build, isCopy, httpPort, httpsPort }: T
   // A worker that is stopping may have nobody to connect to, so it serves its last requests itself. Before 2.4, it would do that
   // with its old routes for over a minute, so it passes them all to the current worker.
   const whileStopping = isAtLeast(build, '2.4') ? ' !{ stopping }' : ` || ${mayPass} { stopping }`;
+  // A PROXY header names the port of the load balancer in front.
+  const ownPort = proxyProtocolPeers.length > 0 ? `\n  http-request set-dst-port int(${httpsPort}) if { ssl_fc }` : '';
   const wrap = (text: string): string => (isUsed ? `{{with .SecondPassLimits}}${text}{{end}}` : '');
   return {
     connectionRule: wrap(`
   tcp-request connection expect-proxy layer4 if { dst ${OWN_ADDRESS} } { src 127.0.0.0/8 }`),
     // gRPC needs HTTP/2 throughout.
-    requestRules: wrap(`
+    requestRules: wrap(`${ownPort}
   acl at_risk var(txn.at_risk) -m found
   acl grpc req.hdr(content-type) -m reg '^application/grpc($|[+;])'
   http-request set-var(txn.at_risk) int(1) if ${mayPass} !{ method GET HEAD OPTIONS }${whileStopping}

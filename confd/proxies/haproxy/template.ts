@@ -16,16 +16,18 @@ import {
   VALID_HOST,
 } from '../common/setup.ts';
 import { formatAccessLog, LINE_CHARS_MAX } from './access-log.ts';
-import { formatCanaryRules, USE_CANARY } from './canary.ts';
-import { DESCRIPTORS_MAX, type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
+import { CANARY_RULES, USE_CANARY } from './canary.ts';
+import { DESCRIPTORS_MAX } from './connection-limit.ts';
+import { type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
+import { formatBind, formatProxyProtocol, listRangeLines } from './listeners.ts';
+import { MAINTENANCE_RULES } from './maintenance.ts';
 import { CANARY_SUFFIX, formatServerName } from './server-name.ts';
+import { formatTcpSections } from './tcp-routes.ts';
 
 export const DEBIAN_SOCKET = '/run/haproxy/admin.sock';
 
 /** The client's address is looked for among this many entries at the end of X-Forwarded-For. */
 const HOPS_MAX = 5;
-/** HAProxy limits the words and the length of a line. */
-const RANGES_PER_LINE = 40;
 
 /**
  * If an instance drops a request that came over HTTP/2, earlier versions tell the client that it was never processed. The client
@@ -61,8 +63,7 @@ function formatForwarding({ trustedProxies }: TemplateOptions, { requestRules }:
   const lines = ['http-request set-src var(sess.peer)'];
   let trustedHops = '';
   for (const [hop, source] of hops.slice(0, -1).entries()) {
-    for (let at = 0; at < trustedProxies.length; at += RANGES_PER_LINE)
-      lines.push(`acl trusted${hop} ${source} ${trustedProxies.slice(at, at + RANGES_PER_LINE).join(' ')}`);
+    lines.push(...listRangeLines(`trusted${hop} ${source}`, trustedProxies));
     trustedHops += ` trusted${hop}`;
     lines.push(`http-request set-src ${hops[hop + 1]} if${trustedHops}`);
   }
@@ -116,8 +117,7 @@ const GUARDS = String.raw`
 {{- end}}{{end}}{{end}}{{end}}{{end}}{{end}}`;
 
 export function formatHaproxyTemplate(options: TemplateOptions): string {
-  const { httpPort, httpsPort, hasIpv6, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
-  const bind = (port: number): string => (hasIpv6 ? `bind :::${port} v4v6` : `bind :${port}`);
+  const { httpPort, httpsPort, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
   const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
   const fresh = formatFreshConnections(options);
   const accessLog = formatAccessLog(options);
@@ -190,16 +190,16 @@ defaults
   default-server observe layer4 error-limit 10 on-error mark-down fastinter 500ms downinter 500ms
 
 frontend routes
-  ${bind(httpPort)}
+  ${formatBind(options, httpPort)}
 {{- with certificates}}
-  ${bind(httpsPort)} ssl strict-sni ${formatProtocols(options)} {{with $.CertificateList}}crt-list {{haproxyQuote .}}{{else}}crt {{haproxyQuote .Directory}}{{end}}
+  ${formatBind(options, httpsPort)} ssl strict-sni ${formatProtocols(options)} {{with $.CertificateList}}crt-list {{haproxyQuote .}}{{else}}crt {{haproxyQuote .Directory}}{{end}}
   description certificates {{.Digest}}
 {{- end}}
   ${accessLog.format}
 {{- /* This timeout also ends a silent streaming call, and cannot be set per route. */}}
 {{- with .LongestGrpcTimeout}}
   timeout client {{.}}
-{{- end}}${fresh.connectionRule}${formatForwarding(options, fresh)}
+{{- end}}${fresh.connectionRule}${formatProxyProtocol(options)}${formatForwarding(options, fresh)}
   acl probe var(txn.probe) -m found
   http-request set-var(txn.probe) int(1) if METH_OPTIONS { src 127.0.0.1 } { req.fhdr(${PROBE_HEADER}) -m found }
   http-request set-log-level silent if probe
@@ -228,7 +228,9 @@ frontend routes
   http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
   http-request set-header X-Forwarded-Host %[req.fhdr(host)]
 ${['X-Forwarded-Prefix', ...REMOVED_HEADERS].map((name) => `  http-request del-header ${name}`).join('\n')}${since('2.6', 'http-after-response set-header Connection close if { stopping } !{ status 101 }')}
-{{- with .RouteMap}}${formatCanaryRules(BACKEND)}{{end}}${fresh.selection}
+{{- with .RouteMap}}
+  http-request set-var(txn.backend) '${BACKEND}'
+{{- with $.LiveMap}}${MAINTENANCE_RULES}${CANARY_RULES}{{end}}{{end}}${fresh.selection}
   use_backend probe if probe
 {{- with .RouteMap}}
   use_backend '%[${BACKEND}]'
@@ -268,6 +270,10 @@ ${fresh.include}
 {{- with .Cookie}}
   cookie {{.}} insert indirect nocache httponly
 {{- end}}{{end}}${accessLog.backendRules}
+{{- with .Redirect}}
+  http-request redirect code 308 prefix %[var(txn.scheme)]://{{.}}:%[req.fhdr(host),field(2,:)] if { req.fhdr(host) -m reg ':[0-9]+$' }
+  http-request redirect code 308 prefix %[var(txn.scheme)]://{{.}}
+{{- end}}
 {{- if .Strip}}
   http-request replace-path ^{{.Pattern}}/?(.*) /\\1
   http-request set-header X-Forwarded-Prefix {{.Path}}
@@ -275,6 +281,6 @@ ${fresh.include}
 {{- if $}}${USE_CANARY}{{end}}
 {{- with and $ .Canary}}${formatServers('.Baseline')}${formatServers('.Servers', true)}
 {{- else}}${formatServers('.Servers')}{{end}}
-{{end}}{{end}}{{end -}}
+{{end}}{{end}}{{end}}${formatTcpSections(options)}
 `;
 }

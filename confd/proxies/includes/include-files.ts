@@ -13,6 +13,8 @@ export const GLOBAL = 'global';
 export const ALL_HOSTS = 'all-hosts';
 
 const SNIPPET_DIR_NAME = 'snippets';
+/** In the same directory, but not an include. */
+export const MAINTENANCE_PAGE_NAME = 'maintenance.html';
 
 export const toSnippetKey = (snippet: string): string => `${SNIPPET_DIR_NAME}/${snippet}`;
 export const isSnippetKey = (name: string): boolean => name.startsWith(toSnippetKey(''));
@@ -81,7 +83,10 @@ export async function readIncludeFiles(
 ): Promise<IncludeFiles> {
   const top = await listFiles(directory, wasUsed);
   const snippets = top.includes(SNIPPET_DIR_NAME) ? await listFiles(join(directory, SNIPPET_DIR_NAME), wasUsed) : [];
-  const files = [...top.filter((file) => file !== SNIPPET_DIR_NAME), ...snippets.map(toSnippetKey)];
+  const files = [
+    ...top.filter((file) => ![SNIPPET_DIR_NAME, MAINTENANCE_PAGE_NAME].includes(file)),
+    ...snippets.map(toSnippetKey),
+  ];
   if (files.length > LISTED_FILES_MAX) throw new Error(`${directory} is limited to ${INCLUDE_FILES_MAX} files`);
   const names = new Set(files.flatMap((file) => parseName(file) ?? []));
   const preferred = [...inUse.keys(), GLOBAL, ALL_HOSTS].filter((name) => names.has(name));
@@ -126,9 +131,11 @@ function parseName(file: string): string | undefined {
 }
 
 const describeNames = (file: string): string =>
-  isSnippetKey(file) ? `NAME.conf, with ${SNIPPET_NAME_SYNTAX}` : `${GLOBAL}.conf, ${ALL_HOSTS}.conf or HOST.conf`;
+  isSnippetKey(file)
+    ? `NAME.conf, with ${SNIPPET_NAME_SYNTAX}`
+    : `${GLOBAL}.conf, ${ALL_HOSTS}.conf, HOST.conf or ${MAINTENANCE_PAGE_NAME}`;
 
-async function readInclude(path: string): Promise<string> {
+export async function readInclude(path: string): Promise<string> {
   const stats = await waitUntilSettled(path);
   if (!stats.isFile() || stats.size > INCLUDE_BYTES_MAX) throw new Error('expected a regular file of at most 64 KiB');
   return decodeText(await readFile(path))

@@ -5,6 +5,7 @@ import { type ProxyBuild, type ProxyDefinition, resolvePidFile } from '../common
 import { findIncludeFault, findOptionFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
 import { canDefineMaps } from './request-id.ts';
+import { findTcpObstacle } from './tcp-routes.ts';
 import { formatNginxTemplate, hasMaps } from './template.ts';
 
 function formatCommand(build: ProxyBuild, runDir: string, tempDir = runDir): string[] {
@@ -19,6 +20,7 @@ export const nginx: ProxyDefinition = {
   formatTemplate: formatNginxTemplate,
   findIncludeFault,
   findOptionFault,
+  findTcpObstacle,
   canSplit: ({ build, standalone }) =>
     hasMaps(build) && (standalone !== undefined || canDefineMaps(readFileOrEmpty(MAIN_FILE))),
   findTrustRequirement: ({ details }) =>

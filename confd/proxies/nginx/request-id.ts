@@ -9,7 +9,7 @@ import { attempt, listStatements, type NginxStatement } from './included-files.t
 import { type Directive, parseDirectives } from './syntax.ts';
 
 /** The variable is empty if the response already has the header, so this follows the user's directives. */
-const RETURN_ID = `add_header ${REQUEST_ID_HEADER} $roster_reply_id always;`;
+export const RETURN_ID = `add_header ${REQUEST_ID_HEADER} $roster_reply_id always;`;
 
 /** Only a capture sets `$roster_id`. With `set`, every request to a hand-written site would log that it is uninitialized. */
 export const CHOOSE_ID = String.raw`set $roster_key "$http_x_request_id $request_id";

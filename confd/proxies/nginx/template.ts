@@ -28,9 +28,10 @@ import {
   ID_HEADERS,
   REQUEST_HEADERS,
 } from './directives.ts';
-import { CHOOSE_ID, RETURN_ID_BY_DEFAULT } from './request-id.ts';
-
-const CONNECTIONS_PER_WORKER = 8_192;
+import { CONNECTIONS_PER_WORKER, formatListen, formatRealIpSources, formatTlsListen, hasHttp2 } from './listeners.ts';
+import { formatPageResponse, formatPageVariables } from './maintenance.ts';
+import { CHOOSE_ID, RETURN_ID, RETURN_ID_BY_DEFAULT } from './request-id.ts';
+import { formatStreamBlock, formatStreamModule } from './tcp-routes.ts';
 
 /** confd/traffic/nginx-lines.ts parses this. */
 const COUNTS_FORMAT =
@@ -56,8 +57,6 @@ const DEFAULTS = [
 const HTTP2_DEFAULTS = ['http2_body_preread_size 256k'];
 /** Before 1.19.7, HTTP/2 has its own, smaller limits. */
 const OLD_HTTP2_DEFAULTS = ['http2_max_field_size 16k', 'http2_max_header_size 64k'];
-
-const hasHttp2 = ({ details }: ProxyBuild): boolean => details === '' || details.includes('--with-http_v2_module');
 
 export const hasMaps = ({ details }: ProxyBuild): boolean => !details.includes('--without-http_map_module');
 
@@ -99,17 +98,6 @@ function findAccessLog({ details }: ProxyBuild): string {
   return path.startsWith('/dev/') ? path : join(dirname(path), 'roster-access.log');
 }
 
-function formatListen({ hasIpv6 }: TemplateOptions, port: string): string {
-  return `listen ${port};${hasIpv6 ? ` listen [::]:${port};` : ''}`;
-}
-
-function formatTlsListen(options: TemplateOptions): string {
-  const { httpsPort, build } = options;
-  if (!hasHttp2(build)) return formatListen(options, `${httpsPort} ssl`);
-  if (isAtLeast(build, '1.25.1')) return `${formatListen(options, `${httpsPort} ssl`)} http2 on;`;
-  return formatListen(options, `${httpsPort} ssl http2`);
-}
-
 /** Before 1.19.4, the handshake can only be failed with a certificate that does not load. */
 function formatHandshakeRejection(build: ProxyBuild): string {
   if (isAtLeast(build, '1.19.4')) return 'ssl_reject_handshake on;';
@@ -122,10 +110,12 @@ function formatTrustedPeers({ trustedProxies }: TemplateOptions): string {
 }
 
 /** The client is the last address in the header that is not a trusted proxy. */
-function formatForwarding({ trustedProxies }: TemplateOptions): string {
+function formatForwarding({ trustedProxies, proxyProtocolPeers }: TemplateOptions): string {
+  if (proxyProtocolPeers.length > 0)
+    return `\n  ${formatRealIpSources(proxyProtocolPeers)}\n  real_ip_header proxy_protocol;`;
   if (trustedProxies.length === 0) return '';
   return `
-  ${trustedProxies.map((range) => `set_real_ip_from ${range};`).join(' ')}
+  ${formatRealIpSources(trustedProxies)}
   real_ip_header X-Forwarded-For;
   real_ip_recursive on;
   set $roster_key $roster_trusted,$http_x_forwarded_proto;
@@ -176,7 +166,7 @@ export function formatNginxTemplate(options: TemplateOptions): string {
   const accessLog = `{{if .RunDir}}""{{else}}${findAccessLog(build)}{{end}} roster if=$roster_logged`;
   return `${HEADER}
 {{- if .RunDir}}
-${formatMainStart(options)}
+${formatStreamModule(options)}${formatMainStart(options)}
 {{- end}}
 {{- $groups := or .Groups routes}}
 
@@ -239,7 +229,7 @@ log_format roster_route_counts '${COUNTS_FORMAT}';
 {{end}}
 {{- if ${returnsIds}}}
 ${RETURN_ID_BY_DEFAULT}${CHOOSE_COOKIE}
-{{- end}}${formatLogMaps(options)}
+{{- end}}${formatLogMaps(options)}${formatPageVariables(build)}
 {{- if $}}{{range .Upstreams}}{{if .Sticky}}
 {{- /* Only a failed connection moves a client: to the next instance on the ring, where it would be after a removal. */}}
 upstream {{.Name}} {
@@ -331,7 +321,11 @@ ${defaults.join('\n')}${formatUnderscores(' (not (in $overridden "underscores_in
 {{- /* The first route that matches wins. */}}
 {{- if or .Pattern (not $)}} set $roster_key ""; set $roster_site -;{{end}}
 {{- if .Strip}} set $roster_prefix {{.Path}};{{end}}
-{{- if not .Servers}} set $roster_location @503; }
+{{- if .Redirect}} set $roster_location @{{$name}}; }
+  location @{{$name}} { return 308 $roster_scheme://{{.Redirect}}$roster_port$request_uri; }
+{{- else if and $ .Maintenance}} set $roster_location @{{$name}}; }
+  location @{{$name}} { ${formatPageResponse(build, RETURN_ID)} }
+{{- else if not .Servers}} set $roster_location @503; }
 {{- else if and $ .Options}} set $roster_upstream {{$name}}; set $roster_location @{{$name}}; set $roster_own {{$name}}:;
 {{- if and .Options.HTTPS (or .Inherited (not $site.Exact))}} set $roster_connection close;{{end}}
 {{- with .Options.Cookie}} set $roster_cookie {{.}}; set $roster_session $cookie_{{.}};{{end}} }
@@ -379,6 +373,6 @@ ${defaults.join('\n')}${formatUnderscores(' (not (in $overridden "underscores_in
 ${[400, 404, 502, 503, 504].map((status) => `  location @${status} { return ${status}; }`).join('\n')}
 }
 {{end}}
-{{- if .RunDir}}}
+{{- if .RunDir}}}${formatStreamBlock(options)}
 {{end}}`;
 }

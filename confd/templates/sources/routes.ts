@@ -44,6 +44,8 @@ export type SiteRoute = {
   readonly weightedEndpoints: string;
   readonly name: string;
   readonly options: SiteRouteOptions | false;
+  readonly redirect: string;
+  readonly maintenance: boolean;
   /** Only for the built-in templates and their copies. */
   readonly canary: RouteCanary | false;
 };
@@ -58,6 +60,16 @@ export type RoutedSite = {
   readonly routes: readonly SiteRoute[];
 };
 
+/** A port that TCP routes may claim. Only for the built-in templates and their copies. */
+export type RoutedPort = {
+  readonly port: number;
+  /** The route for this port. */
+  readonly name: string;
+  readonly upstream: string;
+  readonly isClaimed: boolean;
+  readonly servers: readonly RouteServer[];
+};
+
 export type CertificateSet = {
   readonly directory: string;
   readonly digest: string;
@@ -67,6 +79,7 @@ export interface RouteSource {
   /** In matching order. A route that depends on options has no servers here, because a template may ignore them. */
   sites(): readonly RoutedSite[];
   sitesWithOptions(): readonly RoutedSite[];
+  ports(): readonly RoutedPort[];
   /** Undefined if there is no usable certificate. */
   certificates(): CertificateSet | undefined;
   /** The certificate file for each DNS name. A host that is better served by its wildcard is omitted. */

@@ -1,6 +1,6 @@
 /** The badge for a route's status. */
 import type { JSX } from 'preact';
-import type { RouteOutcome, RouteState } from '../../../model/fleet/route-status.ts';
+import { adaptLabel, type RouteOutcome, type RouteState } from '../../../model/fleet/route-status.ts';
 import { Icon, type Shape } from '../../components/icon.tsx';
 import { escapeInvisible } from '../../store/bytes.ts';
 import { formatList, t } from '../../text/text.ts';
@@ -24,14 +24,21 @@ export const ROUTE_BADGES: Readonly<Record<RouteState, readonly [Shape, string, 
   unknown: ['wait', 'Status unknown', 'warn'],
 };
 
-export function OutcomeBadge({ outcome: { state, renderers } }: { outcome: RouteOutcome }): JSX.Element {
+export function OutcomeBadge({
+  outcome: { state, renderers },
+  route,
+}: {
+  outcome: RouteOutcome;
+  route: string;
+}): JSX.Element {
   const [shape, label, color] = ROUTE_BADGES[state];
+  const status = adaptLabel(t(label), route);
   return (
     <span class={`state ${color}`}>
       <Icon shape={shape} />
       {renderers.length === 0
-        ? t(label)
-        : t('{status} on {hosts}', { status: t(label), hosts: escapeInvisible(formatList(renderers)) })}
+        ? status
+        : t('{status} on {hosts}', { status, hosts: escapeInvisible(formatList(renderers)) })}
     </span>
   );
 }

@@ -11,6 +11,7 @@ import { formatNumber, t } from '../../text/text.ts';
 import { FindingReasons, FindingsBadge } from './findings.tsx';
 import { OutcomeBadge, ROUTE_BADGES } from './route-badge.tsx';
 import { needsAttention, type RouteEntry } from './route-entries.ts';
+import { splitOptions } from '../../../model/routes/route.ts';
 
 /** Maximum number of renderer notes above the table. */
 const NOTES_MAX = 5;
@@ -90,7 +91,7 @@ function Row({ entry, isReceiver }: { entry: RouteEntry; isReceiver: boolean }):
       <td class="status">
         {listShownOutcomes(entry.status).map((outcome) => (
           <div key={outcome.state}>
-            <OutcomeBadge outcome={outcome} />
+            <OutcomeBadge outcome={outcome} route={status.route} />
             {isSpecificToRoute(outcome)
               ? outcome.reasons.map((reason) => <p key={reason}>{escapeInvisible(reason)}</p>)
               : null}
@@ -115,7 +116,7 @@ function RouteText({ entry: { status, parsed } }: { entry: RouteEntry }): JSX.El
   // An invalid route may be empty or contain spaces, and its colons need not start options.
   if (parsed === undefined || status.outcomes.some(({ state }) => state === 'invalid'))
     return <code>"{escapeInvisible(status.route)}"</code>;
-  const [target, ...options] = escapeInvisible(status.route).split(':');
+  const [target, ...options] = splitOptions(escapeInvisible(status.route));
   return (
     <>
       <code>{target}</code>

@@ -77,7 +77,7 @@ function Row({ status, service }: { status: JudgedRoute; service: ServiceStatus 
       <span>{t('{n}/{all} healthy', { n: healthy, all: total })}</span>
       <div>
         {outcomes.map((outcome) => (
-          <OutcomeBadge key={outcome.state} outcome={outcome} />
+          <OutcomeBadge key={outcome.state} outcome={outcome} route={status.route} />
         ))}
         <FindingsBadge findings={findings} />
         {certificate === undefined ? null : <CertificateBadge status={certificate} />}

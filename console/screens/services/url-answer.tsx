@@ -17,7 +17,8 @@ function describeFault(fault: PathFault): string {
 function describe({ status, fault, route = '', service = '' }: UrlAnswer, url: string): string {
   if (fault !== undefined) return `${t('{url} gets 400.', { url })} ${describeFault(fault)}`;
   if (status === 404) return t('{url} gets 404, because no route matches it.', { url });
-  if (status === 503) return t('{url} gets 503 from the route {route} of {service}.', { url, route, service });
+  if (status !== undefined)
+    return t('{url} gets {status} from the route {route} of {service}.', { url, status, route, service });
   return t('{url} goes to {service}, by the route {route}.', { url, route, service });
 }
 
@@ -45,7 +46,7 @@ function Answer({ answer, request }: { answer: UrlAnswer; request: RouteRequest 
     <div>
       <p>
         {renderers.length === 0 ? null : `${escapeInvisible(formatList(renderers))}: `}
-        <b class={status === undefined ? undefined : 'bad'}>
+        <b class={status === undefined || status === 308 ? undefined : 'bad'}>
           {escapeInvisible(describe(answer, `${request.host}${request.path}`))}
         </b>
         {path === request.path ? null : escapeInvisible(t('The instances receive the path {path}.', { path }))}

@@ -117,7 +117,7 @@ export const services: Readonly<Record<string, string>> = {
   'Selected for this URL': '此 URL 使用该路由',
   'Declared only by {instances}': '仅由 {instances} 声明',
   '{url} goes to {service}, by the route {route}.': '{url} 通过路由 {route} 发往 {service}。',
-  '{url} gets 503 from the route {route} of {service}.': '{url} 匹配 {service} 的路由 {route}，返回 503。',
+  '{url} gets {status} from the route {route} of {service}.': '{url} 匹配 {service} 的路由 {route}，返回 {status}。',
   '{url} gets 404, because no route matches it.': '{url} 没有匹配的路由，返回 404。',
   '{url} gets 400.': '{url} 返回 400。',
   'The instances receive the path {path}.': '实例收到的路径为 {path}。',

@@ -1,7 +1,7 @@
 /** Puts problems into the words and the JSON fields that `failing` prints. */
 import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { shell } from '../../../core/util/shell-words.ts';
-import { ROUTE_STATE_LABELS } from '../../../model/fleet/route-status.ts';
+import { adaptLabel, ROUTE_STATE_LABELS } from '../../../model/fleet/route-status.ts';
 import type { ServiceFinding } from '../../../model/fleet/traffic.ts';
 import type {
   AnyProblem,
@@ -152,8 +152,10 @@ function describeRouting(problem: RoutingProblem, findings: readonly ServiceFind
   const outcome = problem.kind === 'route' ? problem.outcome : outcomes.find(({ state }) => state === 'unavailable');
   const reasons =
     problem.kind === 'route'
-      ? problem.outcome.reasons.map((reason) => `${ROUTE_STATE_LABELS[problem.outcome.state]}: ${reason}`)
-      : [`${ROUTE_STATE_LABELS.unavailable}: ${problem.cause}`];
+      ? problem.outcome.reasons.map(
+          (reason) => `${adaptLabel(ROUTE_STATE_LABELS[problem.outcome.state], name)}: ${reason}`,
+        )
+      : [`${adaptLabel(ROUTE_STATE_LABELS.unavailable, name)}: ${problem.cause}`];
   return { kind: 'route', name, service, host: outcome?.renderers.join(', ') ?? '', reasons };
 }
 

@@ -19,6 +19,7 @@ import { sanitizeForTerminal } from '../../output/columns.ts';
 import { formatNameList } from './format.ts';
 import type { FleetView } from './read-fleet.ts';
 import type { RatedRoute } from './read-routes.ts';
+import { omitOptions } from '../../../model/routes/route.ts';
 
 const WAIT_MS = 3_000;
 /** Removes the keys if the command is killed. */
@@ -48,7 +49,7 @@ export async function addRates(
   }
   const findRates = createRateFinder(answers?.flatMap(({ windows }) => windows) ?? [], missing.length === 0);
   return routes.map((route) => {
-    const rates = isAccepted(route) ? findRates(route.service, route.route.replace(/:.*/s, '')) : UNKNOWN_RATES;
+    const rates = isAccepted(route) ? findRates(route.service, omitOptions(route.route)) : UNKNOWN_RATES;
     return { ...route, rates: { ...rates, missing } };
   });
 }

@@ -5,6 +5,7 @@ import { listShownOutcomes } from '../../../model/fleet/route-findings.ts';
 import {
   isRouteProblem,
   ROUTE_STATE_LABELS,
+  adaptLabel,
   type RouteOutcome,
   type RouteStatus,
 } from '../../../model/fleet/route-status.ts';
@@ -31,8 +32,11 @@ export const formatRouteText = ({ route, outcomes }: RouteStatus): string =>
 export const describeOutcome = ({ state, renderers }: RouteOutcome): string =>
   ROUTE_STATE_LABELS[state] + (renderers.length === 0 ? '' : ` on ${formatNameList(renderers)}`);
 
-function summarizeRoute({ outcomes, held }: RouteStatus): string {
-  return [...outcomes.map(describeOutcome), ...(held > 0 ? [`${held} held`] : [])].join('; ');
+function summarizeRoute({ route, outcomes, held }: RouteStatus): string {
+  return [
+    ...outcomes.map((outcome) => adaptLabel(describeOutcome(outcome), route)),
+    ...(held > 0 ? [`${held} held`] : []),
+  ].join('; ');
 }
 
 function labelCertificate({ certificate, isCertificateUnknown, outcomes }: RatedRoute): string | undefined {

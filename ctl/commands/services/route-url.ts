@@ -26,7 +26,7 @@ const INSTANCE_COLUMNS: Column<UrlReceiver>[] = [
 function describeAnswer({ status, fault, route, service, path }: UrlAnswer, request: RouteRequest): string {
   if (fault !== undefined) return `gets 400, because ${FAULTS[fault]}`;
   if (status === 404) return 'gets 404, because no route matches it';
-  if (status === 503) return `gets 503 from the route ${route} of ${service}`;
+  if (status !== undefined) return `gets ${status} from the route ${route} of ${service}`;
   return `goes to ${service}${path === request.path ? '' : ` as ${path}`}, by the route ${route}`;
 }
 

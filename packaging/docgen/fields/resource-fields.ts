@@ -191,6 +191,11 @@ const template: FieldDescriptions<typeof shape> = {
     description:
       'The addresses and CIDR ranges whose forwarded headers the built-in template believes, separated by commas.',
   },
+  proxy_protocol_from: {
+    type: 'string',
+    description:
+      'The addresses and CIDR ranges whose PROXY headers the built-in template believes, separated by commas.',
+  },
   proxy_https_redirect: {
     type: 'boolean',
     default: false,

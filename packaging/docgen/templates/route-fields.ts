@@ -24,6 +24,8 @@ const ROUTE_FIELDS: Readonly<Record<Exclude<keyof SiteRoute, 'canary'>, string>>
   inherited: 'True if this is a wildcard or hostless route that another site defines. Define each upstream only once.',
   servers: 'The healthy and held instances with a positive weight. If there are none, answer 503.',
   weightedEndpoints: 'The endpoints, separated by spaces, and repeated in proportion to their weights to about 1%.',
+  redirect: 'The host to which the route redirects, or empty. Such a route has no servers.',
+  maintenance: 'True if the route has no servers because its service is in maintenance.',
   name: 'The route as `rosterctl route list` shows it, without options.',
   options: 'Always false here. A route that depends on [options](route-rules.md#your-own-template) has no servers.',
 };

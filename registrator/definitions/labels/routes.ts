@@ -81,7 +81,7 @@ function explainNoPort(
 /** Suggests no port, because nothing tells which of them speaks HTTP. */
 function explainSeveralPorts(source: string, ports: readonly Port[]): string {
   const example = source.startsWith('environment') ? 'ROSTER_PORT_ROUTE' : 'roster.PORT.route';
-  return `it matches several TCP ports (${formatPorts(ports)}); use ${example}, where PORT is the one that serves HTTP`;
+  return `it matches several TCP ports (${formatPorts(ports)}); use ${example}, where PORT is the one to route to`;
 }
 
 /** A container can publish a range of thousands of ports. */

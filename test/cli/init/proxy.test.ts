@@ -81,7 +81,7 @@ describe.skipIf(changesHost).each(PROXY_NAMES)('roster init renderer --proxy %s'
   });
 
   it('keeps the settings for route options until they are removed', async () => {
-    const { init, readFields } = createFixture();
+    const { init, read, readFields } = createFixture();
     await init(`${command} --https-redirect --proxy-upstream-ca none --proxy-max-timeout 1h --force`);
     await init(`${command} --no-access-log`);
     expect(readFields()).toMatchObject({
@@ -96,6 +96,10 @@ describe.skipIf(changesHost).each(PROXY_NAMES)('roster init renderer --proxy %s'
     expect(readFields()).toMatchObject({ proxy_trusted_proxies: '10.0.0.0/8,::1' });
     await init(`${command} --trusted-proxies=`);
     expect(readFields()).toMatchObject({ proxy_trusted_proxies: '' });
+    await init(`${command} --proxy-protocol-from 10.0.1.0/24 --allow-tcp-ports 5432,2222`);
+    expect(readFields()).toMatchObject({ proxy_protocol_from: '10.0.1.0/24' });
+    expect(read('settings')).toMatch(/^CONFD_ALLOW_TCP_PORTS=5432,2222$/m);
+    await expect(init(`${command} --trusted-proxies ::1`)).rejects.toThrow('exclude each other');
   });
 
   it('keeps earlier settings and edits of the resource, and changes only what is given', async () => {

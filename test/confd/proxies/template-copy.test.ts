@@ -75,8 +75,23 @@ it('omits the ports that a template does not reveal', () => {
 });
 
 it('notices that a copy has other trusted proxies or another redirect', () => {
-  const settings = { trustedProxies: ['10.0.0.1', '::1'], redirectsToHttps: true, accessLogFormat: 'default' as const };
+  const settings = {
+    trustedProxies: ['10.0.0.1', '::1'],
+    proxyProtocolPeers: [],
+    redirectsToHttps: true,
+    accessLogFormat: 'default' as const,
+  };
   const copy = `${formatCopy('text', settings)} # edited`;
-  const changes = [{ trustedProxies: ['::1', '10.0.0.1'] }, { trustedProxies: ['::1'] }, { redirectsToHttps: false }];
-  expect(changes.map((change) => hasOtherSettings(copy, { ...settings, ...change }))).toEqual([false, true, true]);
+  const changes = [
+    { trustedProxies: ['::1', '10.0.0.1'] },
+    { trustedProxies: ['::1'] },
+    { redirectsToHttps: false },
+    { proxyProtocolPeers: ['::1'] },
+  ];
+  expect(changes.map((change) => hasOtherSettings(copy, { ...settings, ...change }))).toEqual([
+    false,
+    true,
+    true,
+    true,
+  ]);
 });

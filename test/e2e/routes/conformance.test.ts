@@ -89,23 +89,27 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
     const firstSeed = readEnvInteger('FC_SEED', 1);
     const statuses = new Set<number>();
     for (let seed = firstSeed; seed < firstSeed + byTier({ ci: 1, soak: 60 }); seed++) {
-      const [declarations, assigned] = (
+      const [drawn, assigned] = (
         await fc.sample(fc.tuple(oracle.declarations, oracle.domains), {
           seed,
           numRuns: 1,
         })
       )[0]!;
+      const declarations = drawn.map((each, at) =>
+        at % 4 === 0 && each.host !== '' ? { ...each, strip: false, options: [oracle.REDIRECT_OPTION] } : each,
+      );
+      const port = await freePort();
       const domains = seed % 2 === 0 ? assigned : {};
       await balancer.clear();
       for (const [id, each] of declarations.entries()) {
         const state = each.isHealthy ? 'up' : 'failing';
-        await balancer.register(`${each.service}/${id}`, [oracle.formatDeclaration(each)], { state });
+        await balancer.register(`${each.service}/${id}`, [oracle.formatDeclaration(each), `tcp:${port}`], { state });
       }
       const flags = Object.entries(domains).flatMap(([domain, services]) => [
         '--assign-domain',
         `${domain}=${services.join()}`,
       ]);
-      await balancer.start(['--allow-hostless-routes', ...flags]);
+      await balancer.start(['--allow-hostless-routes', `--allow-tcp-ports=${port}`, ...flags]);
       for (const { host, url } of await fc.sample(oracle.request, { seed, numRuns: 400 })) {
         const { status, service, url: received } = await balancer.fetch(host, url);
         const expected = oracle.predict(declarations, domains, host, url);
@@ -118,6 +122,7 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, { proxy, program }) => {
       }
     }
     expect(statuses).toContain(200);
+    expect(statuses).toContain(308);
     expect(statuses).toContain(400);
   });
 

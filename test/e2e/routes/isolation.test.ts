@@ -8,6 +8,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { PROXY_NAMES } from '../../../confd/proxies/proxies.ts';
 import { OWNERS_PREFIX } from '../../../model/routes/owner-record.ts';
 import { requirePeers } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { hostileName, hostileRoutes, INJECTION_MARKER } from '../../support/route-arbitraries.ts';
 import { byTier, readEnvInteger, TIER } from '../../support/tier.ts';
@@ -29,7 +30,7 @@ const CAPTURING_ROUTES = [
 ];
 const REQUESTS = [
   'shop.a.localhost /',
-  'shop.a.localhost /admin',
+  'shop.a.localhost /admin/x',
   'shop.a.localhost /api/v1',
   'x.y.shop.a.localhost /',
 ];
@@ -64,12 +65,21 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
   const askAll = () => Promise.all(REQUESTS.map((each) => balancer.ask(...(each.split(' ') as [string, string]))));
 
   it('serves an assigned domain only from its services, through a redeploy, a restore and hostile records', async () => {
-    const flags = ['--allow-hostless-routes', '--assign-domain', 'shop.a.localhost=shop,api'];
+    const [allowed, forbidden] = [await freePort(), await freePort()];
+    const flags = [
+      '--allow-hostless-routes',
+      '--assign-domain=shop.a.localhost=shop,api',
+      `--allow-tcp-ports=${allowed}`,
+    ];
     const deploy = async () => {
       await balancer.register('shop/1', ['shop.a.localhost']);
       await balancer.register('api/1', ['shop.a.localhost/api']);
     };
     await balancer.register('intruder/1', CAPTURING_ROUTES);
+    const ports = [allowed, forbidden, balancer.httpPort].map((port) => `tcp:${port}`);
+    await balancer.register('intruder/2', [...ports, 'shop.a.localhost/admin/x:redirect=evil.localhost'], {
+      port: allowed,
+    });
     await deploy();
     await balancer.register('blog/1', ['blog.localhost']);
     await balancer.start(flags);
@@ -104,6 +114,7 @@ describe.each(PROXY_NAMES)('%s', (proxy) => {
       expect(await askAll(), `seed ${seed}`).toEqual(['shop', 'shop', 'api', 404]);
       expect(await balancer.ask('blog.localhost')).toBe('blog');
       const file = await balancer.readFile();
+      expect(file).not.toMatch(new RegExp(`(?:listen |bind :+)${forbidden}\\b`));
       expect(file).not.toMatch(new RegExp(`${INJECTION_MARKER}|hostile|[^\\t\\n -~]`));
     }
   });

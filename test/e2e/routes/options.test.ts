@@ -441,14 +441,10 @@ describe.each(selectBuilds(['nginx', 'haproxy', 'caddy-newest']))('%s', (peer, b
       });
       expect((await send('web', options)).headers).not.toHaveProperty('content-encoding');
     },
-    async canonical() {
-      const location = 'https://example.com/a%20b?c';
-      expect(await send('canonical', { path: '/a%20b?c' })).toMatchObject({ status: 308, headers: { location } });
-    },
   };
 
   it('applies each shipped snippet', async () => {
-    expect(snippets.length).toBeGreaterThan(5);
+    expect(snippets.length).toBeGreaterThan(4);
     for (const name of snippets) await EFFECTS[name]!();
   });
 });

@@ -23,6 +23,7 @@ export interface Outcome {
 export const formatDeclaration = ({ host, path, strip, options = [] }: Declaration): string =>
   `${`${host}${path}` || '/'}${strip ? ':strip' : ''}${options.join('')}`;
 
+export const REDIRECT_OPTION = ':redirect=target.localhost';
 export const MISSPELLED_OPTION = ':ues=a';
 export const isMisspelled = ({ options = [] }: Declaration): boolean => options.includes(MISSPELLED_OPTION);
 
@@ -74,6 +75,7 @@ export function predict(
   const variants = [decoded, raw.replace(/\/+/g, '/'), decoded.replace(/\/+/g, '/')];
   if (variants.some((path) => select(path) !== route)) return { status: 400 };
   if (route === undefined) return { status: 404 };
+  if (route.options?.includes(REDIRECT_OPTION)) return { status: 308 };
   if (!route.isHealthy || isMisspelled(route)) return { status: 503 };
   const rest = route.strip ? url.slice(route.path.length) : url;
   return { status: 200, service: route.service, url: rest.startsWith('/') ? rest : `/${rest}` };

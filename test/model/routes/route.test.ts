@@ -202,3 +202,24 @@ describe('upstreams', () => {
     expect(repeatByWeight([])).toEqual([]);
   });
 });
+
+it.each([
+  ['tcp:5432', 'tcp:5432'],
+  ['tcp:0', 'a port from 1 to 65535'],
+  ['tcp:65536', 'a port from 1 to 65535'],
+  ['tcp:5432/db', 'a port from 1 to 65535'],
+  ['tcp:5432:sticky', 'takes no options'],
+  ['tcp://:5432', 'write a TCP route as tcp:PORT'],
+  ['tcp:sticky', 'tcp:sticky'],
+  ['WWW.example.com/a:redirect=Example.com.', 'www.example.com/a:redirect=example.com'],
+  ['www.example.com:redirect=https://example.com', 'without a scheme'],
+  ['www.example.com:redirect=example.com/a', 'without a scheme or a path'],
+  ['www.example.com:redirect=*.example.com', 'takes one host'],
+  ['www.example.com:redirect', 'takes one host'],
+  ['www.example.com:redirect=example.com:use=office', 'no other options'],
+  ['example.com/a:redirect=example.com', 'two different hosts'],
+  ['/a:redirect=example.com', 'two different hosts'],
+])('reads %s as a TCP route or a redirect, or says why not', (text, expected) => {
+  const route = parseRoute(text);
+  expect(route instanceof InvalidRecord ? route.reason : formatRoute(route)).toContain(expected);
+});
