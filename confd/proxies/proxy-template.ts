@@ -12,7 +12,7 @@ import { HistoryFile } from './includes/history-file.ts';
 import { type Includes, NO_INCLUDES } from './includes/include-files.ts';
 import { type IncludeChecks, IncludeStore } from './includes/include-store.ts';
 import { InstalledProxy } from './installed-proxy.ts';
-import { DEFAULT_PAGE, type MaintenancePage, readMaintenancePage } from './maintenance-page.ts';
+import { DEFAULT_PAGE, type MaintenancePage, readMaintenancePage } from './includes/maintenance-page.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
 import { listUsedCombinations } from './options/used-combinations.ts';
 import { PROXIES } from './proxies.ts';

@@ -22,7 +22,7 @@ import { formatMaintenanceEntries } from './haproxy/maintenance.ts';
 import { listRequestHeaders as listHaproxyHeaders } from './haproxy/request-headers.ts';
 import { formatWorkerIdentity } from './haproxy/worker-identity.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
-import { DEFAULT_PAGE } from './maintenance-page.ts';
+import { DEFAULT_PAGE } from './includes/maintenance-page.ts';
 import { type AdaptedSites, adaptSites } from './nginx/adapt-sites.ts';
 import { matchClientCertificateSites } from './nginx/client-certificates.ts';
 import { choosePoolSize } from './nginx/connection-pools.ts';

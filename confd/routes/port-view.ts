@@ -1,13 +1,9 @@
 /** Converts TCP routes to the data that the built-in templates see. */
 import type { Claim } from '../../model/routes/claims.ts';
-import { formatTcpHost } from '../../model/routes/tcp-port.ts';
+import { formatTcpHost, formatTcpUpstream } from '../../model/routes/tcp-port.ts';
 import { listServers } from '../../model/routes/upstream.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
 import type { RoutedPort } from '../templates/sources/routes.ts';
-
-const UPSTREAM_PREFIX = 'tcp.';
-
-export const isTcpUpstream = (name: string): boolean => /^tcp\.\d+$/.test(name);
 
 /** Every allowed port is open, also without a route. A port that is in use therefore fails for the operator, never for a label. */
 export function listPortViews(claims: readonly Claim[], { tcpPorts = [] }: RoutePolicy): RoutedPort[] {
@@ -15,6 +11,6 @@ export function listPortViews(claims: readonly Claim[], { tcpPorts = [] }: Route
     const name = formatTcpHost(port);
     const claim = claims.find(({ route }) => route.host === name);
     const servers = listServers(claim?.usable ?? []);
-    return { port, name, upstream: `${UPSTREAM_PREFIX}${port}`, isClaimed: claim !== undefined, servers };
+    return { port, name, upstream: formatTcpUpstream(port), isClaimed: claim !== undefined, servers };
   });
 }

@@ -1,7 +1,7 @@
 /** Reads the counters that HAProxy keeps anyway, so the cost does not depend on the number of requests. */
+import { isTcpUpstream } from '../../model/routes/tcp-port.ts';
 import type { Attempts } from '../../model/traffic/route-watch.ts';
 import { HaproxySession } from '../reload/haproxy/session.ts';
-import { isTcpUpstream } from '../routes/port-view.ts';
 import { type BackendCounts, type RequestCounter, STATUS_CLASSES, type StatusCounts } from './counts.ts';
 
 /** All backends and servers. */

@@ -16,6 +16,10 @@ export const isTcpRoute = (text: string): boolean => /^tcp:\d/.test(text);
 
 export const readTcpPort = (host: string): number => Number(host.slice(PREFIX.length));
 
+/** No HTTP route's upstream has such a name. */
+export const formatTcpUpstream = (port: number): string => `tcp.${port}`;
+export const isTcpUpstream = (name: string): boolean => /^tcp\.\d+$/.test(name);
+
 const isPort = (text: string): boolean => PORT.test(text) && Number(text) <= 65_535;
 
 export function parseTcpHost(text: string): string | InvalidRecord {

@@ -35,8 +35,8 @@ it('lists every flag that opens a listener', () => {
   const reference = ['roster', 'rosterctl', 'agent', 'renderer']
     .map((page) => readPage(`reference/${page}.md`))
     .join('');
-  const flags = findAll(reference, /^\| `(--[\w-]+)` \| `(?:URLS|ADDRESS|STRING|PORT)` \|.*$/gm).filter((flag) =>
-    /^--(?:(?:\w+-)?listen(?:-[\w-]+)?|api|metrics-addr|proxy-https?-port)$/.test(flag),
+  const flags = findAll(reference, /^\| `(--[\w-]+)` \| `(?:URLS|ADDRESS|STRING|PORT)\S*` \|.*$/gm).filter((flag) =>
+    /^--(?:(?:\w+-)?listen(?:-[\w-]+)?|api|metrics-addr|proxy-https?-port|allow-tcp-ports)$/.test(flag),
   );
   // It only sets the member's two listen flags.
   expect(new Set(flags)).toEqual(new Set([...listedFlags, '--listen-address']));

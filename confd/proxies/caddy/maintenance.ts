@@ -1,5 +1,5 @@
 /** Shows the maintenance page. It is encoded, because Caddy would interpret the braces and quotes in any other string. */
-import { MAINTENANCE_HEADERS, MAINTENANCE_TYPE } from '../maintenance-page.ts';
+import { MAINTENANCE_HEADERS, MAINTENANCE_TYPE } from '../includes/maintenance-page.ts';
 
 const HEADERS = Object.entries({ 'Content-Type': MAINTENANCE_TYPE, ...MAINTENANCE_HEADERS });
 

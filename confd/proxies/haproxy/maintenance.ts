@@ -1,6 +1,6 @@
 /** Shows the maintenance page. The rules never change, and read the routes from a table, so maintenance needs no reload. */
 import type { ProxySite } from '../common/sites.ts';
-import { MAINTENANCE_HEADERS, MAINTENANCE_TYPE } from '../maintenance-page.ts';
+import { MAINTENANCE_HEADERS, MAINTENANCE_TYPE } from '../includes/maintenance-page.ts';
 
 const KEY_END = '/maintenance';
 const HEADERS = Object.entries(MAINTENANCE_HEADERS).map(([name, value]) => `hdr ${name} ${value}`);

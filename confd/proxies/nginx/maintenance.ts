@@ -1,6 +1,6 @@
 /** Shows the maintenance page. Its text is in `geo` variables, which are the only place where nginx does not interpret `$`. */
 import type { ProxyBuild } from '../common/setup.ts';
-import { MAINTENANCE_HEADERS, MAINTENANCE_TYPE } from '../maintenance-page.ts';
+import { MAINTENANCE_HEADERS, MAINTENANCE_TYPE } from '../includes/maintenance-page.ts';
 
 /** A parameter is limited to 4 KiB, and a character takes up to four bytes. */
 const PART = /.{1,1000}/gsu;

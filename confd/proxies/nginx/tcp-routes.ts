@@ -46,7 +46,7 @@ proxy_next_upstream_tries ${ATTEMPTS_MAX};
 {{- /* A pooled connection can be idle for days, so only keep-alive probes end one. */}}
 proxy_timeout ${toSeconds(Number.POSITIVE_INFINITY)};
 proxy_socket_keepalive on;
-limit_conn_zone $server_port zone=roster_ports:64k;
+limit_conn_zone $server_port zone=roster_ports:1m;
 limit_conn roster_ports {{$.TcpConnectionLimit}};
 {{- range .}}{{if .Servers}}
 upstream {{.Upstream}} { {{- template "upstream" .}}

@@ -41,6 +41,9 @@ function describeContainer(build: string, { errorRate = 0, delayMs = 0 }: Image 
   };
 }
 
+const waitForStep = ({ stderr }: ChildProcess, step: string): Promise<void> =>
+  new Promise((resolve) => stderr!.on('data', (text) => String(text).includes(step) && resolve()));
+
 describe.skipIf(!canRun)('rosterctl deploy', { timeout: 400_000 }, () => {
   const balancers = [new Balancer('haproxy'), new Balancer('nginx')] as const;
   const [haproxy] = balancers;
@@ -129,6 +132,23 @@ describe.skipIf(!canRun)('rosterctl deploy', { timeout: 400_000 }, () => {
     expect(lost).toBeLessThanOrEqual(rig.failures - lost);
   });
 
+  it('keeps the new containers if it is interrupted after the store and the old ones have died', async () => {
+    const { project, rig } = await startService();
+    await rig.load(20);
+    await project.define('new', describeContainer('new'));
+    const running = project.startDeploy(['--command-timeout=3s', '--dial-timeout=3s']);
+    await waitForStep(running.child, 'Analyzing');
+    await haproxy.stopStore();
+    try {
+      await project.kill('old');
+      running.child.kill('SIGTERM');
+      await expect(running).rejects.toThrow('Kept the new containers');
+    } finally {
+      await haproxy.startStore();
+    }
+    expect((await project.listVersions()).filter((each) => each === 'new running')).toHaveLength(3);
+  });
+
   const victims = ['command', 'renderer', 'store', 'baseline'] as const;
   const steps = ['Starting 3', 'step 1 of 2', 'step 2 of 2'];
   it.for(victims.flatMap((victim) => steps.map((step) => ({ victim, step }))))(
@@ -139,9 +159,7 @@ describe.skipIf(!canRun)('rosterctl deploy', { timeout: 400_000 }, () => {
       await project.define('new', describeContainer('new'));
       const running = project.startDeploy(['--timeout=30s']);
       const ended = running.catch(() => {});
-      await new Promise<void>((resolve) =>
-        running.child.stderr!.on('data', (text) => String(text).includes(step) && resolve()),
-      );
+      await waitForStep(running.child, step);
       // Nothing else could serve yet.
       if (step === steps[0]) await until(() => expect(rig.answers.map(({ body }) => body)).toContain('new'));
       if (victim === 'command') running.child.kill('SIGKILL');

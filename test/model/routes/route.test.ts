@@ -76,7 +76,7 @@ describe('the grammar', () => {
       fc.property(fc.oneof(validRoute, hostileRoute), (text) => {
         const route = parseRoute(text);
         if (route instanceof InvalidRecord) return;
-        expect(formatRouteKey(route)).toMatch(/^(?:\*\.)?[\w./~-]+$/);
+        expect(formatRouteKey(route)).toMatch(/^(?:\*\.)?[\w./~-]+$|^tcp:\d+$/);
         expect(parseRoute(formatRoute(route))).toEqual(route);
       }),
       { numRuns: scaleRuns(5_000) },

@@ -193,7 +193,7 @@ describe('the routed port', () => {
     expect(listRoutes({ 'roster.route': 'a' })).toEqual([undefined, undefined]);
     expect(listRoutes({ 'roster.80.route': 'a', 'roster.80.name': 'x,y' })).toEqual([['a'], undefined, undefined]);
     expect(evaluateAnnotations({ 'roster.route': 'a' }, [80, 9090]).routeProblems).toEqual([
-      `annotation roster.route is ignored: ${SEVERAL} roster.PORT.route, where PORT is the one that serves HTTP`,
+      `annotation roster.route is ignored: ${SEVERAL} roster.PORT.route, where PORT is the one to route to`,
     ]);
   });
 });

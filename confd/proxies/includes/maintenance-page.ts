@@ -1,7 +1,7 @@
 /** The page that a route shows while its service is in maintenance. */
 import { join } from 'node:path';
-import { toErrorMessage } from '../../lib/log/log.ts';
-import { isAbsent, MAINTENANCE_PAGE_NAME, readInclude } from './includes/include-files.ts';
+import { toErrorMessage } from '../../../lib/log/log.ts';
+import { isAbsent, MAINTENANCE_PAGE_NAME, readInclude } from './include-files.ts';
 
 /** HAProxy needs the whole response to fit in one buffer of 16 KiB. */
 const PAGE_BYTES_MAX = 12 * 1024;
