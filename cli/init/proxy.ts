@@ -2,11 +2,18 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { UNVERIFIED_CA } from '../../confd/proxies/common/settings.ts';
-import { checkProxyFlags, defineProxyFlags, parseRoutePolicy, ROUTE_FLAGS } from '../../confd/proxies/flags.ts';
+import {
+  checkProxyFlags,
+  defineProxyFlags,
+  parseRoutePolicy,
+  ROUTE_FLAGS,
+  readTcpPorts,
+} from '../../confd/proxies/flags.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { toEnvVarName } from '../../lib/flags/environment.ts';
 import type { FlagTable, ParsedFlags } from '../../lib/flags/table.ts';
 import { flag, literal } from '../../lib/flags/values.ts';
+import { isPortInUse } from '../../lib/net/listen.ts';
 import { setupError } from '../../server/programs/setup/files.ts';
 import {
   grantFileOwnership,
@@ -51,6 +58,7 @@ export async function planRouting(file: SettingsFile, flags: Flags): Promise<() 
   const names = (['confdir', ...Object.keys(ROUTE_FLAGS)] as (keyof typeof resolved)[]).filter((name) =>
     given.has(name),
   );
+  if (values.output === '') await checkNewPorts(readTcpPorts(values), file);
   const probePort = Number(file.variables.CONFD_ROUTE_PROBE_PORT) || undefined;
   file.set(Object.fromEntries(names.map((name) => [toEnvVarName(name, 'CONFD'), String(resolved[name])])), values);
   const confDir = file.variables.CONFD_CONFDIR ?? DEFAULT_CONF_DIR;
@@ -69,6 +77,17 @@ export async function planRouting(file: SettingsFile, flags: Flags): Promise<() 
     ...(needsKernelSettings ? setUpKernel() : []),
     ...notes,
   ];
+}
+
+/** A port that the proxy cannot open would fail every reload. The proxy itself holds those that are already allowed. */
+async function checkNewPorts(ports: readonly number[], { variables }: SettingsFile): Promise<void> {
+  const allowed = (variables.CONFD_ALLOW_TCP_PORTS ?? '').split(',').map(Number);
+  for (const port of ports) {
+    if (!allowed.includes(port) && (await isPortInUse(port)))
+      throw setupError(
+        `--allow-tcp-ports: port ${port} is in use; stop the process that listens on it, or choose another`,
+      );
+  }
 }
 
 /** Returns notes to print. Certbot creates its directory only with the first certificate. */

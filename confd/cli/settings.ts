@@ -24,7 +24,7 @@ import {
 import { type ListenAddress, parseListenAddress } from '../../lib/http/address.ts';
 import type { RoutePolicy } from '../../model/routing-report.ts';
 import { normalizePath } from '../keys/scope.ts';
-import { checkProxyFlags, parseRoutePolicy, readProxySettings } from '../proxies/flags.ts';
+import { checkProxyFlags, parseRoutePolicy, readProxySettings, readTcpPorts } from '../proxies/flags.ts';
 import { readHttpsSettings } from '../proxies/https-flags.ts';
 import type { ProxyChoice } from '../proxies/standalone.ts';
 import { parseTemplateFlags, type TemplateFlag } from '../resources/template-flag.ts';
@@ -153,6 +153,7 @@ function readProxy({ values, given }: Flags): ProxyChoice | undefined {
   return {
     ...readProxySettings(name, { values, given }),
     usesHttps: name === 'caddy' || values['certificate-dir'] !== '' || readHttpsSettings(values, given).needsStore,
+    tcpPorts: readTcpPorts(values),
     confDir: given.has('confdir') ? values.confdir : undefined,
     defaultConfDir: given.has('confdir') ? undefined : values.confdir,
   };

@@ -143,6 +143,15 @@ export const ROUTE_FLAGS = {
   },
 } as const satisfies FlagTable;
 
+/** Throws a UsageError. */
+export function readTcpPorts(values: FlagValues<typeof ROUTE_FLAGS> & ProxyFlagValues): number[] {
+  const tcpPorts = parseTcpPorts(values['allow-tcp-ports']);
+  if (tcpPorts instanceof InvalidRecord) throw new UsageError(`--allow-tcp-ports: ${tcpPorts.reason}`);
+  const taken = tcpPorts.find((port) => port === values['proxy-http-port'] || port === values['proxy-https-port']);
+  if (taken !== undefined) throw new UsageError(`--allow-tcp-ports: the proxy serves HTTP or HTTPS on port ${taken}`);
+  return tcpPorts;
+}
+
 /** `source` names the flag or variable that set the domains. Throws a UsageError. */
 export function parseRoutePolicy(
   values: FlagValues<typeof ROUTE_FLAGS> & ProxyFlagValues,
@@ -150,10 +159,7 @@ export function parseRoutePolicy(
 ): RoutePolicy {
   const domains = parseDomains(values['assign-domain']);
   if (domains instanceof InvalidRecord) throw new UsageError(`${source}: ${domains.reason}`);
-  const tcpPorts = parseTcpPorts(values['allow-tcp-ports']);
-  if (tcpPorts instanceof InvalidRecord) throw new UsageError(`--allow-tcp-ports: ${tcpPorts.reason}`);
-  const taken = tcpPorts.find((port) => port === values['proxy-http-port'] || port === values['proxy-https-port']);
-  if (taken !== undefined) throw new UsageError(`--allow-tcp-ports: the proxy serves HTTP or HTTPS on port ${taken}`);
+  const tcpPorts = readTcpPorts(values);
   return {
     domains,
     allowHostless: values['allow-hostless-routes'],

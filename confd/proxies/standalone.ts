@@ -4,7 +4,6 @@
  */
 import { accessSync, constants, existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { ScheduledTask } from '../../lib/async/scheduled-task.ts';
@@ -12,7 +11,7 @@ import { sleep } from '../../lib/async/wait.ts';
 import { replaceFile } from '../../lib/files/replace-file.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
-import { startListening } from '../../lib/net/listen.ts';
+import { isPortInUse } from '../../lib/net/listen.ts';
 import { sendSignal } from '../../lib/process/process-group.ts';
 import { SupervisedChild } from '../reload/supervised-child.ts';
 import { renderBuiltIn } from './built-in.ts';
@@ -39,6 +38,7 @@ const RUN_DIR_RETRY_MS = 10_000;
 
 export interface ProxyChoice extends ProxySettings {
   readonly usesHttps: boolean;
+  readonly tcpPorts: readonly number[];
   /** `--confdir`, which holds the include files and the user's own template, if any. */
   readonly confDir: string | undefined;
   /** Set instead of `confDir` if that flag is not given. */
@@ -218,14 +218,10 @@ function isWritable(directory: string): boolean {
 }
 
 /** Caddy would silently share a port with another Caddy. The others would fail only once they have a certificate. */
-async function assertPortsFree({ httpPort, httpsPort, usesHttps }: ProxyChoice): Promise<void> {
-  for (const port of usesHttps ? [httpPort, httpsPort] : [httpPort]) {
-    const server = createServer().on('connection', (socket) => socket.destroy());
-    // Other errors are ignored, because the proxy may have a capability that the renderer lacks.
-    const result = await startListening(server, { port }).catch((error: NodeJS.ErrnoException) => error.code);
-    await new Promise((resolve) => server.close(resolve));
-    if (result !== 'EADDRINUSE') continue;
-    const flag = port === httpPort ? '--proxy-http-port' : '--proxy-https-port';
+async function assertPortsFree({ httpPort, httpsPort, usesHttps, tcpPorts }: ProxyChoice): Promise<void> {
+  for (const port of [httpPort, ...(usesHttps ? [httpsPort] : []), ...tcpPorts]) {
+    if (!(await isPortInUse(port))) continue;
+    const flag = { [httpPort]: '--proxy-http-port', [httpsPort]: '--proxy-https-port' }[port] ?? '--allow-tcp-ports';
     throw new UsageError(`--proxy: port ${port} is in use; stop the process that listens on it, or set ${flag}`);
   }
 }

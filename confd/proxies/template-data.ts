@@ -73,7 +73,7 @@ export function buildTemplateData(sources: DataSources): { data: TemplateData; r
       ? adaptSites(sites, global, sources.definesRequestIds)
       : { sites, global, removesAliases: true };
   const redirects = sources.appliesRedirects ? [] : refuseRedirects(declared);
-  const ports = sources.tcpObstacle === undefined ? [] : refusePorts(routes.ports(), sources.tcpObstacle);
+  const ports = refusePorts(routes.ports(), sources.tcpObstacle);
   return { data: describe(adapted, sources), refusals: new Map([...refusals, ...redirects, ...ports]) };
 }
 
@@ -170,7 +170,7 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
       return sites.some((site) => site.routes.some(({ maintenance }) => maintenance)) ? splitPage(maintenancePage) : [];
     },
     tcpPorts,
-    // The ports share half of the connections, so that a route that leads back to its own port cannot starve the sites.
+    // The ports share half of the connections, so that a TCP route's clients cannot starve the sites.
     get tcpConnectionLimit() {
       const nginxLimit = (availableParallelism() * CONNECTIONS_PER_WORKER) / 2;
       const total = settings.name === 'nginx' ? nginxLimit : findConnectionLimit(global) || findConnectionLimit('');

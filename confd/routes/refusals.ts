@@ -22,8 +22,13 @@ export const hasOptions = ({ routes }: RoutedSite): boolean => routes.some(({ op
 
 export const UNSERVED_PORTS_REASON = 'the template does not serve TCP routes; use the built-in template';
 
-export const refusePorts = (ports: readonly RoutedPort[], reason: string): Refusals =>
-  new Map(ports.flatMap(({ name, isClaimed }) => (isClaimed ? [[name, reason]] : [])));
+const LOOP_REASON = "its instances have the address of the load balancer's own port; publish them on another port";
+
+/** `obstacle` is why no TCP route can be served. */
+export function refusePorts(ports: readonly RoutedPort[], obstacle: string | undefined): Refusals {
+  const refused = ports.filter(({ isClaimed, isLoop }) => (obstacle === undefined ? isLoop : isClaimed));
+  return new Map(refused.map(({ name }) => [name, obstacle ?? LOOP_REASON]));
+}
 
 /** A template that ignores a redirect answers 503, because the route has no servers. */
 export function refuseRedirects(sites: readonly RoutedSite[]): Refusals {

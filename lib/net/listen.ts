@@ -1,4 +1,4 @@
-import type { ListenOptions, Server } from 'node:net';
+import { createServer, type ListenOptions, type Server } from 'node:net';
 
 /** Resolves with the port, or with 0 for a Unix socket. */
 export function startListening(server: Server, options: ListenOptions): Promise<number> {
@@ -10,4 +10,12 @@ export function startListening(server: Server, options: ListenOptions): Promise<
       resolve(typeof address === 'string' ? 0 : address!.port);
     });
   });
+}
+
+/** On any address. Other errors do not count, because the program that will listen may have a capability that this one lacks. */
+export async function isPortInUse(port: number): Promise<boolean> {
+  const server = createServer().on('connection', (socket) => socket.destroy());
+  const result = await startListening(server, { port }).catch((error: NodeJS.ErrnoException) => error.code);
+  await new Promise((resolve) => server.close(resolve));
+  return result === 'EADDRINUSE';
 }

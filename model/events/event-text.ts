@@ -43,7 +43,7 @@ export const EVENT_TEXTS: Readonly<Record<EventKind, string>> = {
   'finding-ended': 'Failing requests to {service} at {subject} are no longer reported on {nodes}',
   'route-problem': 'Route {subject} of {service} has a problem on {nodes}',
   'route-recovered': 'Route {subject} of {service} became active on {nodes}',
-  'route-emptied': 'Route {subject} of {service} answers 503 on {nodes} because no instance is in use',
+  'route-emptied': 'Route {subject} of {service} has no instance in use on {nodes}',
   'route-removed': 'Route {subject} of {service} was removed on {nodes}',
   'route-moved': 'Moved route {subject} to {service}',
   'renderer-started': 'A renderer started on {nodes}',

@@ -1,4 +1,5 @@
 /** Pure rules for a single missing instance: whether it can be held, and for how long. */
+import { hasOnlyTcpRoutes } from '../routes/tcp-port.ts';
 import { isUsable } from '../services/catalog.ts';
 import type { TrackedInstance } from './tracked-instance.ts';
 
@@ -22,8 +23,8 @@ export interface ListFacts {
   isDrained(id: string): boolean;
 }
 
-export function needsProbe({ mark }: TrackedInstance, { isProbing }: HoldPolicy): boolean {
-  return isProbing && mark?.fixedMs === undefined;
+export function needsProbe({ mark, instance }: TrackedInstance, { isProbing }: HoldPolicy): boolean {
+  return isProbing && mark?.fixedMs === undefined && !hasOnlyTcpRoutes(instance);
 }
 
 /** Whether the rules in list-rules.ts apply to the instance. */

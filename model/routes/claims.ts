@@ -15,6 +15,7 @@ import {
   type Route,
   toPlaceholder,
 } from './route.ts';
+import { isTcpRoute } from './tcp-port.ts';
 
 const QUOTED_ROUTE_CHARS_MAX = 100;
 const PLACEHOLDER_EFFECT = 'without a valid declaration, the route answers 503';
@@ -77,7 +78,7 @@ export function collectClaims(
   for (const instance of instances) {
     const { routes, invalid } = parseDeclaredRoutes(instance.routes);
     for (const { text, reason, placeholder } of invalid)
-      report(excerpt(text), 'invalid', placeholder ? `${reason}; ${PLACEHOLDER_EFFECT}` : reason);
+      report(excerpt(text), 'invalid', placeholder && !isTcpRoute(text) ? `${reason}; ${PLACEHOLDER_EFFECT}` : reason);
     for (const route of [...routes, ...invalid.flatMap(({ placeholder }) => placeholder ?? [])]) {
       const rejection =
         findRouteRejection(policy, service, route) ??

@@ -69,7 +69,8 @@ function parseRedirect(
 ): Route | InvalidRecord {
   const redirect = parseHost(word.replace(REDIRECT_OPTION, ''));
   if (others.length > 0) return new InvalidRecord('a redirect takes no port, and no other options');
-  if (redirect instanceof InvalidRecord || isWildcard(redirect)) return new InvalidRecord(REDIRECT_SYNTAX);
+  if (/[/*]|^redirect=?$/.test(word)) return new InvalidRecord(REDIRECT_SYNTAX);
+  if (redirect instanceof InvalidRecord) return new InvalidRecord(`redirect=: ${redirect.reason}`);
   if (source.host === '' || source.host === redirect)
     return new InvalidRecord('a redirect needs two different hosts, as in www.example.com:redirect=example.com');
   return { ...source, strip: false, options: { ...NO_OPTIONS, redirect } };
@@ -99,6 +100,7 @@ export const toPlaceholder = ({ host, path }: Pick<Route, 'host' | 'path'>): Rou
 /** Recognizes the colons that start no option. */
 function findUrlSyntax(text: string): InvalidRecord | undefined {
   if (isTcpRoute(text)) return undefined;
+  if (/^udp:(?:\d|\/\/)/i.test(text)) return new InvalidRecord('UDP cannot be routed');
   if (/^tcp:\/\//i.test(text)) return new InvalidRecord('write a TCP route as tcp:PORT');
   if (/^\w+:\/\//.test(text)) return new InvalidRecord('remove the scheme; a route matches both HTTP and HTTPS');
   if (/^\[?[\da-f]*:[\da-f]*:/i.test(text))

@@ -41,7 +41,9 @@ export function arrangeSites(
     .filter(({ route }) => !isTcpRoute(route.host))
     .sort((a, b) => b.route.path.length - a.route.path.length);
   const byHost = groupBy(longestFirst, ({ route }) => route.host);
-  const required = [...[...byHost.keys()].map((host) => createSite(host, byHost)), ...createGuards(byHost, policy)];
+  const hosts = new Set([...byHost.keys(), ...listOwnTargets(routes)]);
+  const guards = createGuards(byHost, policy).filter(({ kind, host }) => kind === 'subdomains' || !hosts.has(host));
+  const required = [...[...hosts].map((host) => createSite(host, byHost)), ...guards];
   const named = new Set(required.flatMap(({ kind, host }) => (kind === 'subdomains' ? [] : host)));
   const optional = new Set(
     certificateNames
@@ -71,6 +73,13 @@ export function arrangeSites(
   };
 }
 
+/** A wildcard's redirect must not apply to its own target, so that host needs a site. */
+function listOwnTargets(routes: readonly Claim[]): string[] {
+  return routes.flatMap(({ route: { host, options } }) =>
+    options?.redirect !== undefined && toWildcard(options.redirect) === host ? options.redirect : [],
+  );
+}
+
 function createSite(host: string, byHost: RoutesByHost): Site {
   const kind = host === '' ? 'any' : isWildcard(host) ? 'wildcard' : 'exact';
   return { kind, host, own: byHost.get(host) ?? [], inherited: [] };
@@ -94,7 +103,9 @@ function listInheritable({ kind, host, own }: Site, byHost: RoutesByHost, policy
   const owners = findOwners(policy, host);
   return broader.filter(
     ({ route, service }) =>
-      (owners?.includes(service) ?? true) && !own.some((claim) => isWithinPath(claim.route.path, route.path)),
+      (owners?.includes(service) ?? true) &&
+      route.options?.redirect !== host &&
+      !own.some((claim) => isWithinPath(claim.route.path, route.path)),
   );
 }
 

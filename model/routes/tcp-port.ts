@@ -14,6 +14,10 @@ export const formatTcpHost = (port: number): string => `${PREFIX}${port}`;
 /** Accepts a route's host, or its whole text. */
 export const isTcpRoute = (text: string): boolean => /^tcp:\d/.test(text);
 
+/** Such an instance gets no probes, because servers such as MySQL block hosts that connect and send nothing. */
+export const hasOnlyTcpRoutes = ({ routes = [] }: { readonly routes?: readonly string[] | undefined }): boolean =>
+  routes.length > 0 && routes.every(isTcpRoute);
+
 export const readTcpPort = (host: string): number => Number(host.slice(PREFIX.length));
 
 /** No HTTP route's upstream has such a name. */

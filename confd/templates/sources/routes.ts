@@ -67,6 +67,8 @@ export type RoutedPort = {
   readonly name: string;
   readonly upstream: string;
   readonly isClaimed: boolean;
+  /** Whether it has no servers because its instances have the load balancer's own addresses. */
+  readonly isLoop: boolean;
   readonly servers: readonly RouteServer[];
 };
 

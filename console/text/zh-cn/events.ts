@@ -42,8 +42,8 @@ export const events = {
   'Failing requests to {service} at {subject} are no longer reported on {nodes}':
     '{nodes} 不再报告经 {subject} 发往 {service} 的请求失败',
   'The requests had failed on {instances}': '此前失败的是发往 {instances} 的请求',
-  'Route {subject} of {service} answers 503 on {nodes} because no instance is in use':
-    '{service} 的路由 {subject} 在 {nodes} 上返回 503，因为没有实例在使用中',
+  'Route {subject} of {service} has no instance in use on {nodes}':
+    '{service} 的路由 {subject} 在 {nodes} 上没有正在使用的实例',
   'Route {subject} of {service} has a problem on {nodes}': '{service} 的路由 {subject} 在 {nodes} 上出现问题',
   'Route {subject} of {service} became active on {nodes}': '{service} 的路由 {subject} 已在 {nodes} 上生效',
   'Route {subject} of {service} was removed on {nodes}': '{service} 的路由 {subject} 已从 {nodes} 移除',

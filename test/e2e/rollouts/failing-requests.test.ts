@@ -5,8 +5,9 @@
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
 import { sendRequest, startTraffic } from '../../../bench/outages/traffic.ts';
 import { formatTable } from '../../../bench/report/tables.ts';
+import { findPeer } from '../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
-import { byTier, TIER } from '../../support/tier.ts';
+import { byTier, SOAK_ONLY, TIER } from '../../support/tier.ts';
 import { Balancer } from '../routes/balancer.ts';
 import { type Build, selectBuilds } from '../routes/builds.ts';
 import { CONCURRENT_TEST_OPTIONS, Fleet, PREFIX, waitUntil } from './fleet.ts';
@@ -133,4 +134,30 @@ it('halts a release whose requests hang, by its canary analysis', CONCURRENT_TES
   expect([code, stderr]).toEqual([1, expect.stringMatching(/after 0 of 2 .* returned to its previous values/s)]);
   expect(fleet.listInstancesByEvent('bad')).toHaveLength(1);
   expect(await fleet.ctlOk('events')).toContain('Rejected the new instances of web');
+});
+
+it('halts a release that answers 500 after at most 20 requests', SOAK_ONLY, async (context) => {
+  const store = await startRoster();
+  const fleet = await Fleet.start(context, Promise.resolve(store));
+  await fleet.publishOk('good');
+  fleet.setFault('bad', 'broken');
+  await fleet.add('registrator exec', 3, { minHealthy: null, flags: ['--route', SITE, '--check-http', '/pool'] });
+  await fleet.waitUntilServing('good');
+  const ports = await Promise.all(
+    (['haproxy', 'nginx'] as const).map((proxy) =>
+      generated({ proxy, program: findPeer(proxy) })({ store, fleet, context }, proxy),
+    ),
+  );
+  await Promise.all([fleet.waitUntilSettled(), fleet.waitForReports()]);
+  const stops = ports.map((port) => startTraffic('127.0.0.1', port, { site: SITE, perSecond: 50 }));
+  const stopTraffic = async () => (await Promise.all(stops.map((stop) => stop()))).flat();
+  context.onTestFinished(async () => void (await stopTraffic()));
+  await waitUntil(async () => expect(await fleet.ctlOk('route list --traffic')).toMatch(/ 3\/3 +\d{2,3} /));
+
+  expect((await fleet.publish('bad', '--wait')).code).toBe(1);
+  await fleet.waitUntilServing('good');
+  const failed = (await stopTraffic()).filter(({ ok }) => !ok).length;
+  console.info(`${failed} requests failed`);
+  expect(fleet.listInstancesByEvent('bad')).toHaveLength(1);
+  expect(failed).toBeLessThanOrEqual(20);
 });

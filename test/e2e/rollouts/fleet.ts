@@ -19,7 +19,7 @@ import { TestProcess } from '../discovery/harness.ts';
 export const PREFIX = '/config/web/';
 export const SUPERVISOR_KINDS = ['registrator exec', 'roster exec', 'exec_cmd', 'reload_cmd'] as const;
 export type SupervisorKind = (typeof SUPERVISOR_KINDS)[number];
-export type Fault = 'crashing' | 'hanging' | 'failing' | 'stalling';
+export type Fault = 'crashing' | 'hanging' | 'failing' | 'broken' | 'stalling';
 
 /** Concurrent tests share the CPU, so each one can take as long as its whole file. */
 export const CONCURRENT_TEST_OPTIONS = { concurrent: true, timeout: TEST_TIMEOUT_MS };

@@ -17,7 +17,7 @@ const server = createServer((request, response) => {
   if (request.url === '/crash') process.exit(3);
   if (fault === 'stalling') return;
   if (fault === 'failing' && ++requestCount === 1) writeFileSync(`${directory}/first-request`, `${Date.now()}`);
-  if (fault === 'failing' && requestCount % 5 === 0) response.writeHead(500).end();
+  if (fault === 'broken' || (fault === 'failing' && requestCount % 5 === 0)) response.writeHead(500).end();
   else setTimeout(() => response.end('ok'), 20);
 });
 process.on('SIGTERM', () => (fault === 'stalling' ? process.exit() : server.close(() => process.exit())));

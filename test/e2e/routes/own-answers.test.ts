@@ -31,16 +31,17 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, build) => {
 
   it('redirects to another host with the path, also without a healthy instance', async () => {
     const routes = ['a.localhost', 'www.a.localhost:redirect=a.localhost', 'a.localhost/docs:redirect=b.localhost'];
-    await balancer.register('web/1', routes, { state: 'failing' });
+    await balancer.register('web/1', [...routes, '*.w.localhost:redirect=www.w.localhost'], { state: 'failing' });
     await balancer.start();
     for (const [host, path, location] of [
       ['www.a.localhost', '/', 'http://a.localhost/'],
       ['WWW.a.localhost:81', '/x/%2F%20y?q=%0d%0a&r={host}', 'http://a.localhost:81/x/%2F%20y?q=%0d%0a&r={host}'],
       ['www.a.localhost', '//evil.example/', 'http://a.localhost//evil.example/'],
+      ['old.w.localhost', '/', 'http://www.w.localhost/'],
       ['a.localhost', '/docs/x', 'http://b.localhost/docs/x'],
     ])
       expect(await send(host!, path, 'POST')).toMatchObject({ status: 308, headers: { location } });
-    expect((await send('a.localhost')).status).toBe(503);
+    expect([await balancer.ask('a.localhost'), await balancer.ask('www.w.localhost')]).toEqual([503, 404]);
     await eventually(() => balancer.ctl('route', 'list')).toMatch(/www\S+redirect=a.localhost +web +0\/1 +active/);
   });
 

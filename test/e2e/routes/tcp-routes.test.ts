@@ -117,6 +117,18 @@ describe.each(selectBuilds(['haproxy', 'nginx', 'caddy']))('%s', (peer, build) =
     await eventually(() => ask(open(first))).toBe('thief');
   });
 
+  it('refuses a route that leads back to its own port, and does not start on a port that is in use', async () => {
+    await balancer.register('loop/1', [`tcp:${first}`], { port: first });
+    await start();
+    expect(await ask(open(first))).toBe('closed');
+    await eventually(list).toMatch(/refused .*the load balancer's own port/);
+    await balancer.stopRenderer();
+    const { port } = await listen('other');
+    balancer.launch([`--allow-tcp-ports=${port}`]);
+    await once(balancer.renderer!, 'close');
+    expect(balancer.log.replace(/\s+/g, ' ')).toMatch(new RegExp(`port ${port} is in use.*--allow-tcp-ports`));
+  });
+
   it('carries psql, and git push over SSH', async (context) => {
     const { postgres, sshd } = requirePeers(context, 'postgres', 'sshd', 'git');
     const [dbPort, sshPort] = [await freePort(), await freePort()];

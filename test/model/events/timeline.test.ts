@@ -313,7 +313,7 @@ describe('reports', () => {
       EXPIRY,
     );
     expect(describeHistory(history)).toEqual([
-      'Route web.test of web answers 503 on lb-1, lb-2 because no instance is in use',
+      'Route web.test of web has no instance in use on lb-1, lb-2',
       'Route web.test of web became active on lb-1, lb-2',
       'Requests to web at web.test began to fail on lb-1: the proxy cannot connect to any instance (10.0.0.1:80)',
       'Lost contact with an agent or renderer on lb-1',

@@ -46,6 +46,7 @@ interface InstanceOptions {
   fixedMs?: number;
   isReset?: boolean;
   writtenMs?: number;
+  routes?: string[];
 }
 
 /** A catalog reader, with methods that simulate agent writes. Held instances are marked with an asterisk. */
@@ -63,11 +64,11 @@ class Reader {
   put(
     prefix: string,
     id: string,
-    { name = 'web', tags = [], zone, weight, port = derivePort(id), lease = id, state, isReset }: InstanceOptions = {},
+    { name = 'web', tags = [], zone, weight, port = derivePort(id), lease = id, state, isReset, routes }: InstanceOptions = {},
   ) {
     const value =
       prefix === '/catalog/'
-        ? JSON.stringify({ ip: '10.0.0.1', port, tags, attrs: { zone }, state, weight })
+        ? JSON.stringify({ ip: '10.0.0.1', port, tags, attrs: { zone }, state, weight, routes })
         : `10.0.0.1:${port}`;
     const revision = ++this.revision;
     const record = parseRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });

@@ -63,6 +63,11 @@ it.each(['a file', 'the API'])('does not probe an instance without routes from %
   expect([service.state, service.checks ?? [], show(service)]).toEqual(['up', [], ['unchecked', 'unchecked']]);
 });
 
+it('does not probe an instance that has only TCP routes', async () => {
+  const service = (await register('a file', { port: await freePort(), routes: ['tcp:3306'] }))();
+  expect([service.state, service.checks ?? []]).toEqual(['up', []]);
+});
+
 it.runIf(process.platform === 'linux')('serves an instance as unchecked until the agent can reach it', async () => {
   const port = await freePort();
   await listen(port, '127.0.0.2');
