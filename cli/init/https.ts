@@ -4,18 +4,22 @@ import { join, resolve } from 'node:path';
 import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { HTTPS_FLAGS, readHttpsSettings } from '../../confd/proxies/https-flags.ts';
 import { LETS_ENCRYPT_STAGING } from '../../confd/routes/certificates/settings.ts';
+import { checkHook } from '../../lib/acme/dns-hook.ts';
+import { readMacKey } from '../../lib/acme/external-account.ts';
 import { type Environment, toEnvVarName } from '../../lib/flags/environment.ts';
 import { type FlagTable, mergeLayers, type ParsedFlags, readEnvironmentLayer } from '../../lib/flags/table.ts';
 import { literal } from '../../lib/flags/values.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
+import { toErrorMessage } from '../../lib/log/log.ts';
 import { checkPem } from '../../lib/tls/pem.ts';
 import { readAndParseFile, setupError } from '../../server/programs/setup/files.ts';
 import type { serviceFlags } from '../../server/programs/setup/services.ts';
 import type { SettingsFile } from '../../server/programs/setup/settings-file.ts';
-import { planServiceFile, type ServiceFile } from './service-file.ts';
+import { isVisible, planServiceFile, type ServiceFile } from './service-file.ts';
 
 const KEY_COPY = '/etc/roster/renderer.key';
 const CA_COPY = '/etc/roster/renderer-acme-ca.pem';
+const EAB_KEY_COPY = '/etc/roster/renderer-acme-eab.key';
 
 export const httpsFlags = {
   ...HTTPS_FLAGS,
@@ -54,8 +58,15 @@ export async function planHttps(file: SettingsFile, confDir: string, flags: Flag
   const { acme, needsStore } = readHttpsSettings({ ...merged.values, 'secret-key-file': keyFile }, merged.given);
   if (needsStore || values['secret-key-file'] !== '') await checkKeyFile(keyFile, needsStore);
   if (values['acme-ca-file'] !== '') readAndParseFile(values['acme-ca-file'], (ca) => checkPem({ ca }));
+  if (values['acme-eab-key-file'] !== '') checkMacKey(values['acme-eab-key-file']);
+  if (values['acme-dns-hook'] !== '')
+    changes.CONFD_ACME_DNS_HOOK = locateHook(values['acme-dns-hook'], values.output === '');
 
-  const planFile = (name: 'secret-key-file' | 'acme-ca-file', copy: string, current?: string): ServiceFile[] => {
+  const planFile = (
+    name: 'secret-key-file' | 'acme-ca-file' | 'acme-eab-key-file',
+    copy: string,
+    current?: string,
+  ): ServiceFile[] => {
     if (values[name] === '') return [];
     const planned = planServiceFile(values[name], {
       copy,
@@ -69,6 +80,7 @@ export async function planHttps(file: SettingsFile, confDir: string, flags: Flag
   const files = [
     ...planFile('secret-key-file', KEY_COPY, file.variables.CONFD_SECRET_KEY_FILE ?? tomlKeyFile),
     ...planFile('acme-ca-file', CA_COPY, file.variables.CONFD_ACME_CA_FILE),
+    ...planFile('acme-eab-key-file', EAB_KEY_COPY, file.variables.CONFD_ACME_EAB_KEY_FILE),
   ];
   const newKeyFile = changes.CONFD_SECRET_KEY_FILE;
   const overridesToml = newKeyFile !== undefined && file.variables.CONFD_SECRET_KEY_FILE === undefined;
@@ -101,6 +113,24 @@ function readKeyFileSetting(tomlPath: string): string | undefined {
   const path = existsSync(tomlPath) ? readAndParseFile(tomlPath, parseToml).secret_key_file : undefined;
   // The service runs in the root directory.
   return typeof path === 'string' && path !== '' ? resolve('/', path) : undefined;
+}
+
+/** A hook is not copied, because it may need the files around it. */
+function locateHook(source: string, isPackaged: boolean): string {
+  const path = resolve(source);
+  const problem = checkHook(path);
+  if (problem !== undefined) throw setupError(`--acme-dns-hook: ${problem}`);
+  if (isPackaged && !isVisible(path))
+    throw setupError(`--acme-dns-hook: the service cannot see ${path}; move it to a directory such as /usr/local/bin`);
+  return path;
+}
+
+function checkMacKey(path: string): void {
+  try {
+    readMacKey(path);
+  } catch (error) {
+    throw setupError(`--acme-eab-key-file: ${toErrorMessage(error)}`);
+  }
 }
 
 async function checkKeyFile(path: string, encrypts: boolean): Promise<void> {

@@ -8,6 +8,10 @@ import { backUp } from './proxy-files.ts';
 /** Such as /dev/stdin, which is another file for the service. */
 const PROCESS_PATHS = /^\/(?:dev|proc)\//;
 
+/** Whether the service's sandbox shows an existing file. */
+export const isVisible = (path: string): boolean =>
+  !PROCESS_PATHS.test(path) && ![path, realpathSync(path)].some(isHiddenFromServices);
+
 export interface ServiceFile {
   /** The path to put in the settings. */
   readonly path: string;
@@ -30,8 +34,6 @@ interface Options {
  */
 export function planServiceFile(source: string, { copy, current, isPackaged, force }: Options): ServiceFile {
   if (!statSync(source).isFile()) throw setupError(`${source} must be a regular file, because the service rereads it`);
-  const isVisible = (path: string): boolean =>
-    !PROCESS_PATHS.test(path) && ![path, realpathSync(path)].some(isHiddenFromServices);
   const use = (path: string): ServiceFile => ({ path, apply: async () => [] });
   if (!isPackaged || isVisible(resolve(source))) return use(resolve(source));
   const text = readAndParseFile(source, String);

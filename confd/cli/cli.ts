@@ -8,6 +8,8 @@ import { Client } from '../../client/etcd/client.ts';
 import { omitToken, takeEnvironment } from '../../client/flags/token-variable.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
+import { checkHook } from '../../lib/acme/dns-hook.ts';
+import { readMacKey } from '../../lib/acme/external-account.ts';
 import { type Logger, silentLogger, toErrorMessage } from '../../lib/log/log.ts';
 import { checkPem } from '../../lib/tls/pem.ts';
 import type { RendererHooks } from '../events.ts';
@@ -144,7 +146,7 @@ async function openSession(
   // A load balancer that has stored certificates must keep serving them, so it only reports these files.
   const hasCopies = !settings.onetime && isFirst && new ReplicaFiles(settings.stateDir, settings.https.group).exists;
   const keyFile = await readKeyFile(settings, hasCopies, log);
-  if (!hasCopies) checkAcmeCaFile(settings);
+  if (!hasCopies) checkAcmeFiles(settings);
   const deps = {
     keyFile,
     environment: omitToken(io.environment ?? process.env),
@@ -172,12 +174,19 @@ async function readKeyFile(
   });
 }
 
-function checkAcmeCaFile({ https }: Settings): void {
-  try {
-    if (https.acme?.caFile !== undefined) checkPem(readTlsFiles({ ca: https.acme.caFile }));
-  } catch (error) {
-    throw new UsageError(`--acme-ca-file: ${toErrorMessage(error)}`);
-  }
+function checkAcmeFiles({ https }: Settings): void {
+  const { caFile, dns, externalAccount } = https.acme ?? {};
+  const check = (flag: string, read: () => unknown): void => {
+    try {
+      read();
+    } catch (error) {
+      throw new UsageError(`${flag}: ${toErrorMessage(error)}`);
+    }
+  };
+  if (caFile !== undefined) check('--acme-ca-file', () => checkPem(readTlsFiles({ ca: caFile })));
+  if (externalAccount !== undefined) check('--acme-eab-key-file', () => readMacKey(externalAccount.keyFile));
+  const hookProblem = dns && checkHook(dns.hook);
+  if (hookProblem !== undefined) throw new UsageError(`--acme-dns-hook: ${hookProblem}`);
 }
 
 /** Runs sessions in sequence. Reloading the settings ends the current session and starts the next. */

@@ -1,4 +1,6 @@
 /** The certificate flags that `roster confd` and `roster init renderer` share. */
+import { isIP } from 'node:net';
+import { resolve } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
 import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
@@ -6,7 +8,7 @@ import { flag, list, literal } from '../../lib/flags/values.ts';
 import { DEFAULT_GROUP, GROUP_NAME, GROUP_NAME_SYNTAX } from '../../model/certificates/record-keys.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isOneOf } from '../../model/json.ts';
-import { ANY_DOMAIN, parseDomain } from '../../model/routes/policy.ts';
+import { ANY_DOMAIN, isInDomains, parseDomain } from '../../model/routes/policy.ts';
 import {
   type AcmeSettings,
   type HttpsSettings,
@@ -47,6 +49,27 @@ export const HTTPS_FLAGS = {
     false,
     'do not fetch a test challenge through the public name before an order, for split DNS',
   ),
+  'acme-dns-hook': {
+    ...literal('', 'answer DNS challenges, which wildcards need, by running FILE present|cleanup FQDN VALUE'),
+    takes: 'FILE',
+  },
+  'acme-dns-domain': domains(
+    'use --acme-dns-hook only for DOMAIN and its subdomains; repeatable (default: every --acme-domain)',
+  ),
+  'acme-dns-resolver': {
+    ...list(''),
+    takes: 'IP[:PORT][,...]',
+    help: "a resolver that sees the same DNS as the CA, for split DNS; repeatable (default: the system's resolvers)",
+    repeatable: true,
+  },
+  'acme-eab-kid': {
+    ...literal('', 'the key ID for external account binding; requires --acme-eab-key-file'),
+    takes: 'ID',
+  },
+  'acme-eab-key-file': {
+    ...literal('', 'file that contains the HMAC key for external account binding, in base64url'),
+    takes: 'FILE',
+  },
   'acme-limit': {
     ...list(''),
     takes: 'NAME=COUNT/DURATION[,...]',
@@ -96,10 +119,51 @@ function readAcmeSettings(values: Values, given: Given): AcmeSettings | undefine
     caFile: values['acme-ca-file'] || undefined,
     skipsCheck: values['acme-skip-check'],
     limits: { ...builtIn, ...parseLimits(values['acme-limit'], given) },
+    ...readDnsSettings(acmeDomains, values, given),
+    externalAccount: readExternalAccount(values, given),
   };
 }
 
-function readDomains(name: 'acme-domain' | 'mute-certificate-alerts', values: Values, given: Given): string[] {
+function readDnsSettings(
+  acmeDomains: readonly string[],
+  values: Values,
+  given: Given,
+): Pick<AcmeSettings, 'dns' | 'dnsDomains'> {
+  const { 'acme-dns-hook': hook, 'acme-dns-resolver': resolvers } = values;
+  if (hook === '') {
+    const dependent = (['acme-dns-domain', 'acme-dns-resolver'] as const).find((name) => values[name].length > 0);
+    if (dependent !== undefined) throw new UsageError(`${given.get(dependent)} requires --acme-dns-hook`);
+    return { dnsDomains: [] };
+  }
+  const named = readDomains('acme-dns-domain', values, given);
+  const stray = named.find((domain) => !isInDomains(domain, acmeDomains));
+  if (stray !== undefined) throw new UsageError(`${given.get('acme-dns-domain')}: ${stray} is not in an --acme-domain`);
+  const invalid = resolvers.find((text) => !isResolverAddress(text));
+  if (invalid !== undefined)
+    throw new UsageError(
+      `${given.get('acme-dns-resolver')}: ${JSON.stringify(invalid)}: expected an IP address, with an optional port`,
+    );
+  return { dnsDomains: named.length > 0 ? named : acmeDomains, dns: { hook: resolve(hook), resolvers } };
+}
+
+function isResolverAddress(text: string): boolean {
+  const [, ipv6, ipv4, port] = /^(?:\[(.+)\]|([\d.]+)):([1-9]\d*)$/.exec(text) ?? [];
+  return port === undefined ? isIP(text) !== 0 : isIP(ipv6 ?? ipv4!) !== 0 && Number(port) <= 65_535;
+}
+
+function readExternalAccount(values: Values, given: Given): AcmeSettings['externalAccount'] {
+  const { 'acme-eab-kid': keyId, 'acme-eab-key-file': keyFile } = values;
+  if (keyId === '' && keyFile === '') return undefined;
+  if (keyFile === '') throw new UsageError(`${given.get('acme-eab-kid')} requires --acme-eab-key-file`);
+  if (keyId === '') throw new UsageError(`${given.get('acme-eab-key-file')} requires --acme-eab-kid`);
+  return { keyId, keyFile };
+}
+
+function readDomains(
+  name: 'acme-domain' | 'acme-dns-domain' | 'mute-certificate-alerts',
+  values: Values,
+  given: Given,
+): string[] {
   return values[name].map((text) => {
     const domain = parseDomain(text);
     if (!(domain instanceof InvalidRecord)) return domain;

@@ -1,27 +1,40 @@
 import { AcmeError } from './authority.ts';
 import type { AcmeChannel } from './channel.ts';
+import type { ExternalAccount } from './external-account.ts';
 import { isProblem, ProblemError } from './problems.ts';
 import { type AcmeDirectory, parseAccount, parseDirectory, parseLocation } from './responses.ts';
+import type { Signer } from './signer.ts';
 
 export interface AcmeSession extends AcmeDirectory {
   readonly accountUrl: string;
 }
 
+export interface AccountOptions {
+  /** The URL of the CA's directory. */
+  readonly directory: string;
+  readonly email: string;
+  readonly externalAccount?: ExternalAccount | undefined;
+}
+
 /** Reads the directory, and finds or creates the account (RFC 8555, section 7.3). This accepts the CA's terms. */
 export async function openSession(
   channel: AcmeChannel,
-  { directory: directoryUrl, email }: { readonly directory: string; readonly email: string },
+  signer: Signer,
+  { directory: directoryUrl, email, externalAccount }: AccountOptions,
   signal: AbortSignal,
 ): Promise<AcmeSession> {
   const directory = parseDirectory((await channel.get(directoryUrl, signal)).body);
   // Unescaped, these characters would start header fields, a second address, a fragment or an escape.
   const contact = [`mailto:${email.replace(/[?,#%]/g, encodeURIComponent)}`];
+  const url = directory.newAccount;
+  const externalAccountBinding =
+    externalAccount && (await signer.signBinding({ url, kid: externalAccount.keyId }, externalAccount.readKey()));
   const reply = await channel
-    .post(directory, { url: directory.newAccount, payload: { termsOfServiceAgreed: true, contact } }, signal)
+    .post(directory, { url, payload: { termsOfServiceAgreed: true, contact, externalAccountBinding } }, signal)
     .catch((error: unknown) => {
-      throw explainRejection(error, directory);
+      throw externalAccount === undefined ? explainRejection(error, directory) : error;
     });
-  const session = { ...directory, accountUrl: parseLocation(reply, directory.newAccount, 'account') };
+  const session = { ...directory, accountUrl: parseLocation(reply, url, 'account') };
   const stored = parseAccount(reply.body);
   // Let's Encrypt stores no contacts, so their absence is no reason for an update.
   if (stored.length > 0 && (stored.length > 1 || stored[0] !== contact[0])) {
@@ -36,6 +49,6 @@ function explainRejection(error: unknown, { requiresExternalAccount }: AcmeDirec
   if (!requiresExternalAccount && !isProblem(error, 'externalAccountRequired')) return error;
   return new AcmeError(
     'rejected',
-    `the CA requires external account binding, which Roster does not support; use another CA, or import its certificates (${error.message})`,
+    `the CA requires external account binding; set --acme-eab-kid and --acme-eab-key-file (${error.message})`,
   );
 }

@@ -1,5 +1,7 @@
 /** What an issuer needs from a certificate authority that speaks ACME (RFC 8555 and RFC 9773). */
 
+export type ChallengeType = 'http-01' | 'dns-01';
+
 export interface Order {
   readonly url: string;
   readonly status: 'pending' | 'ready' | 'processing' | 'valid' | 'invalid';
@@ -53,11 +55,13 @@ export interface Authority {
   /** `replaces` is a {@link RenewalWindow.certificateId}. */
   createOrder(host: string, replaces?: string): Promise<Order>;
   readOrder(url: string): Promise<Order>;
+  /** Returns the token of a pending order's DNS-01 challenge. */
+  readDnsToken(order: Order): Promise<string>;
   /**
-   * Asks the CA to validate the HTTP-01 challenge of each pending authorization. Call this once per order: Let's Encrypt
+   * Asks the CA to validate the challenge of each pending authorization. Call this once per order: Let's Encrypt
    * shows a challenge as pending while it validates it, and counts each repeat that fails against its limits.
    */
-  requestValidation(order: Order): Promise<{ readonly retryAfterMs?: number | undefined }>;
+  requestValidation(order: Order, type: ChallengeType): Promise<{ readonly retryAfterMs?: number | undefined }>;
   /** `key` is the certificate's private key, in PEM format. */
   finalizeOrder(order: Order, host: string, key: string): Promise<Order>;
   /** Returns the chain in PEM format. */

@@ -2,8 +2,15 @@
 
 import { withChildSignal, withTimeout } from '../async/wait.ts';
 import { toErrorMessage } from '../log/log.ts';
-import { type AcmeSession, openSession } from './account.ts';
-import { AcmeError, type Authority, CALL_TIMEOUT_MS, type Order, type RenewalWindow } from './authority.ts';
+import { type AccountOptions, type AcmeSession, openSession } from './account.ts';
+import {
+  AcmeError,
+  type Authority,
+  CALL_TIMEOUT_MS,
+  type ChallengeType,
+  type Order,
+  type RenewalWindow,
+} from './authority.ts';
 import { AcmeChannel, type AcmeReply, type Post } from './channel.ts';
 import { cleanText, isProblem } from './problems.ts';
 import {
@@ -17,10 +24,7 @@ import {
 import { createSigner, type Signer } from './signer.ts';
 import { type AcmeTransport, createHttpsTransport } from './transport.ts';
 
-export interface AcmeClientOptions {
-  /** The URL of the CA's directory. */
-  readonly directory: string;
-  readonly email: string;
+export interface AcmeClientOptions extends AccountOptions {
   /** A P-256 private key in PEM format. */
   readonly accountKey: string;
   readonly userAgent: string;
@@ -83,11 +87,23 @@ export class AcmeClient implements Authority {
     });
   }
 
-  requestValidation(order: Order): Promise<{ readonly retryAfterMs?: number | undefined }> {
+  readDnsToken(order: Order): Promise<string> {
+    return this.#call(async (call) => {
+      for (const url of order.authorizationUrls) {
+        const { status, challenge } = await this.#readAuthorization(call, url, 'dns-01');
+        if (status !== 'pending') continue;
+        if (challenge?.token === undefined) throw createUnofferedError('dns-01');
+        return challenge.token;
+      }
+      throw new AcmeError('failed', 'the order has no pending authorization');
+    });
+  }
+
+  requestValidation(order: Order, type: ChallengeType): Promise<{ readonly retryAfterMs?: number | undefined }> {
     return this.#call(async (call) => {
       const delays: number[] = [];
       for (const url of order.authorizationUrls) {
-        const retryAfterMs = await this.#validate(call, url);
+        const retryAfterMs = await this.#validate(call, url, type);
         if (retryAfterMs !== undefined) delays.push(retryAfterMs);
       }
       return { retryAfterMs: delays.length === 0 ? undefined : Math.max(...delays) };
@@ -125,15 +141,14 @@ export class AcmeClient implements Authority {
   }
 
   /** Returns the delay that the CA asks for. */
-  async #validate(call: Call, authorizationUrl: string): Promise<number | undefined> {
+  async #validate(call: Call, authorizationUrl: string, type: ChallengeType): Promise<number | undefined> {
     const reply = await this.#post(call, { url: authorizationUrl });
-    const { status, httpChallenge } = parseAuthorization(reply.body);
+    const { status, challenge } = parseAuthorization(reply.body, type);
     if (status !== 'pending') return undefined;
-    if (httpChallenge === undefined)
-      throw new AcmeError('rejected', 'the CA offers no HTTP-01 challenge for this host');
-    if (!httpChallenge.isPending) return reply.retryAfterMs;
+    if (challenge === undefined) throw createUnofferedError(type);
+    if (!challenge.isPending) return reply.retryAfterMs;
     try {
-      return (await this.#post(call, { url: httpChallenge.url, payload: {} })).retryAfterMs ?? reply.retryAfterMs;
+      return (await this.#post(call, { url: challenge.url, payload: {} })).retryAfterMs ?? reply.retryAfterMs;
     } catch (error) {
       // An earlier issuer may have asked already. The CA then rejects the request, while it validates or afterward.
       if (isProblem(error, 'conflict')) return reply.retryAfterMs;
@@ -162,8 +177,8 @@ export class AcmeClient implements Authority {
     return undefined;
   }
 
-  async #readAuthorization(call: Call, url: string): Promise<Authorization> {
-    return parseAuthorization((await this.#post(call, { url })).body);
+  async #readAuthorization(call: Call, url: string, type?: ChallengeType): Promise<Authorization> {
+    return parseAuthorization((await this.#post(call, { url })).body, type);
   }
 
   #post({ session, signal }: Call, post: Post): Promise<AcmeReply> {
@@ -172,7 +187,7 @@ export class AcmeClient implements Authority {
 
   /** Concurrent callers share one attempt, which has its own time limit. */
   #connect(): Promise<AcmeSession> {
-    this.#connecting ??= this.#limit((signal) => openSession(this.#channel, this.#options, signal))
+    this.#connecting ??= this.#limit((signal) => openSession(this.#channel, this.#signer, this.#options, signal))
       .then((session) => {
         this.#session = session;
         return session;
@@ -214,3 +229,6 @@ export class AcmeClient implements Authority {
     throw new AcmeError('unavailable', `the CA did not respond within ${CALL_TIMEOUT_MS / 1_000}s`);
   }
 }
+
+const createUnofferedError = (type: ChallengeType): AcmeError =>
+  new AcmeError('rejected', `the CA offers no ${type.toUpperCase()} challenge for this host`);

@@ -2,6 +2,13 @@ import { createPrivateKey } from 'node:crypto';
 import { FlattenedSign } from 'jose';
 import { toPublicJwk } from './keys.ts';
 
+export interface BindingHeader {
+  /** The URL that creates accounts. */
+  readonly url: string;
+  /** The CA's identifier of the HMAC key. */
+  readonly kid: string;
+}
+
 export interface RequestHeader {
   readonly url: string;
   readonly nonce: string;
@@ -17,4 +24,10 @@ export function createRequestSigner(keyPem: string): (header: RequestHeader, pay
     const header = { alg: 'ES256', url, nonce, ...(kid === undefined ? { jwk } : { kid }) };
     return JSON.stringify(await new FlattenedSign(Buffer.from(payload)).setProtectedHeader(header).sign(key));
   };
+}
+
+/** Returns the `externalAccountBinding` field of a new account (RFC 8555, section 7.3.4). */
+export function signBinding(keyPem: string, header: BindingHeader, macKey: Uint8Array): Promise<object> {
+  const payload = Buffer.from(JSON.stringify(toPublicJwk(keyPem)));
+  return new FlattenedSign(payload).setProtectedHeader({ alg: 'HS256', ...header }).sign(macKey);
 }

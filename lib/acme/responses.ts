@@ -1,6 +1,6 @@
 /** Validates the CA's resources (RFC 8555, section 7.1, and RFC 9773). Unknown fields are ignored. */
 import { CERTIFICATE_PATTERN } from '../tls/trust-anchors.ts';
-import { AcmeError, type Order } from './authority.ts';
+import { AcmeError, type ChallengeType, type Order } from './authority.ts';
 import { parseObject, toArray, toObject } from './json.ts';
 import { describeProblem } from './problems.ts';
 import type { HttpResponse } from './transport.ts';
@@ -21,9 +21,16 @@ export interface AcmeDirectory {
   readonly requiresExternalAccount: boolean;
 }
 
+interface Challenge {
+  readonly url: string;
+  readonly isPending: boolean;
+  readonly token: string | undefined;
+}
+
 export interface Authorization {
   readonly status: (typeof AUTHORIZATION_STATUSES)[number];
-  readonly httpChallenge: { readonly url: string; readonly isPending: boolean } | undefined;
+  /** The challenge of the requested type. */
+  readonly challenge: Challenge | undefined;
   /** Why a challenge failed. */
   readonly error: string | undefined;
 }
@@ -80,16 +87,20 @@ export function parseOrder(body: string, url: string): Order {
   };
 }
 
-export function parseAuthorization(body: string): Authorization {
+export function parseAuthorization(body: string, type?: ChallengeType): Authorization {
   const authorization = parseObject(body);
   const status = AUTHORIZATION_STATUSES.find((known) => known === authorization.status);
   if (status === undefined) throw createMalformedError('authorization', 'it has no known status');
   const challenges = toArray(authorization.challenges).map(toObject);
-  const http = challenges.find(({ type }) => type === 'http-01');
+  const own = type && challenges.find((challenge) => challenge.type === type);
   return {
     status,
-    httpChallenge: http && { url: requireUrl(http.url, 'challenge', 'url'), isPending: http.status === 'pending' },
-    error: describeProblem(http?.error ?? challenges.find(({ error }) => error)?.error),
+    challenge: own && {
+      url: requireUrl(own.url, 'challenge', 'url'),
+      isPending: own.status === 'pending',
+      token: typeof own.token === 'string' ? own.token : undefined,
+    },
+    error: describeProblem(challenges.find(({ error }) => error)?.error),
   };
 }
 

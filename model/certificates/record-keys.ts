@@ -8,7 +8,7 @@ export const DEFAULT_GROUP = 'default';
 export const GROUP_NAME = /^[a-z\d][a-z\d-]{0,62}$/;
 export const GROUP_NAME_SYNTAX = 'must have 1 to 63 lowercase letters, digits or hyphens';
 
-export const RECORD_KINDS = ['imported', 'acme', 'account', 'limits', 'orders', 'members'] as const;
+export const RECORD_KINDS = ['imported', 'acme', 'account', 'limits', 'orders', 'challenges', 'members'] as const;
 export type RecordKind = (typeof RECORD_KINDS)[number];
 
 /** Relative to the group's prefix. The account and the limits have an empty name. */

@@ -51,6 +51,14 @@ export interface OpenOrder {
   readonly url?: string;
   /** Set once the certificate has been counted against the limits. */
   readonly isCounted?: boolean;
+  /** The name of the order's latest record under `challenges/`. */
+  readonly challengeId?: string;
+}
+
+/** A TXT record that an issuer may have created, and that has yet to be removed. */
+export interface ChallengeRecord {
+  readonly name: string;
+  readonly value: string;
 }
 
 /** The issuer's progress for one host. All times are the CA's. */
@@ -69,6 +77,8 @@ export interface CertificateGroupMember {
   /** Omitted, like `domains`, without `--acme-email`. */
   readonly directory?: string;
   readonly domains?: readonly string[];
+  /** The domains for which the renderer can answer DNS challenges. Version 0.5.0 omits this. */
+  readonly dnsDomains?: readonly string[];
   /** The text of `--acme-ca-file`, with which `rosterctl` verifies `directory`. Only in a vote. */
   readonly ca?: string | undefined;
   /** A digest of the account and of the hosts whose challenges the renderer's proxy is meant to answer. */
@@ -83,6 +93,7 @@ export interface RecordContents {
   readonly account: Register<Account>;
   readonly limits: LimitState;
   readonly orders: OrderRecord;
+  readonly challenges: ChallengeRecord;
   readonly members: CertificateGroupMember;
 }
 

@@ -97,7 +97,7 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
   'lib/cli': ['lib/flags', ...BASIC_LIBRARIES, 'core/util'],
   // Reads certificates and their keys from files.
   'lib/certificates': [...BASIC_LIBRARIES, 'core/util'],
-  'lib/acme': ['lib/certificates', ...BASIC_LIBRARIES, 'core/util'],
+  'lib/acme': ['lib/certificates', 'lib/process', ...BASIC_LIBRARIES, 'core/util'],
   // The HTTP listener shared by the agent and the renderer.
   'lib/http': [...BASIC_LIBRARIES],
   // Strings that may contain arbitrary bytes, with Go's string semantics.
@@ -338,6 +338,8 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'confd/resources',
     'confd/routes/certificates/settings.ts',
     'client/secrets',
+    'lib/acme/dns-hook.ts',
+    'lib/acme/external-account.ts',
     'lib/formats',
     'lib/http/address.ts',
     ...BASIC_LIBRARIES,
@@ -598,6 +600,8 @@ export const ALLOWED_IMPORTS: Record<string, readonly string[]> = {
     'confd',
     'model',
     'client',
+    'lib/acme/dns-hook.ts',
+    'lib/acme/external-account.ts',
     'lib/flags',
     'lib/formats',
     ...BASIC_LIBRARIES,

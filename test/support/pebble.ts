@@ -26,6 +26,10 @@ export interface PebbleOptions {
   readonly authorizationReusePercent?: number;
   /** The Retry-After of unfinished orders and authorizations. Defaults to 0. */
   readonly retryAfterSeconds?: number;
+  /** Replaces {@link Pebble.dns}, as `address:port`. */
+  readonly dnsServer?: string;
+  /** If set, accounts need a binding with one of these base64url keys, by key ID. */
+  readonly macKeys?: Readonly<Record<string, string>>;
 }
 
 export interface Pebble {
@@ -66,7 +70,7 @@ export async function startPebble(program: string, options: PebbleOptions): Prom
   let root = '';
 
   async function launch(): Promise<void> {
-    child = spawn(program, ['-config', 'pebble.json', '-dnsserver', dns.address], {
+    child = spawn(program, ['-config', 'pebble.json', '-dnsserver', options.dnsServer ?? dns.address], {
       cwd: folder,
       stdio: ['ignore', 'pipe', 'pipe'],
       env: {
@@ -132,7 +136,7 @@ export async function startPebble(program: string, options: PebbleOptions): Prom
 async function writeFiles(
   folder: string,
   ports: Record<'api' | 'management' | 'tls', number>,
-  { httpPort, address, lifetimeSeconds = 90 * 86_400, retryAfterSeconds = 0 }: PebbleOptions,
+  { httpPort, address, lifetimeSeconds = 90 * 86_400, retryAfterSeconds = 0, macKeys }: PebbleOptions,
 ): Promise<string> {
   const ca = await issueCertificate({ subject: { CN: 'Pebble API CA' }, usage: 'ca', validityDays: 7 });
   const hosts = ['127.0.0.1', 'localhost', ...(address === undefined ? [] : [address])];
@@ -144,6 +148,8 @@ async function writeFiles(
     privateKey: 'api.key',
     httpPort,
     tlsPort: ports.tls,
+    externalAccountBindingRequired: macKeys !== undefined,
+    externalAccountMACKeys: macKeys,
     keyAlgorithm: 'ecdsa',
     retryAfter: { authz: retryAfterSeconds, order: retryAfterSeconds },
     profiles: { default: { description: 'default', validityPeriod: lifetimeSeconds } },

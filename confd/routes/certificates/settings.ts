@@ -33,6 +33,10 @@ export interface AcmeSettings {
   readonly caFile: string | undefined;
   readonly skipsCheck: boolean;
   readonly limits: Limits;
+  /** The part of `domains` that uses DNS challenges. Empty without `dns`. */
+  readonly dnsDomains: readonly string[];
+  readonly dns?: { readonly hook: string; readonly resolvers: readonly string[] } | undefined;
+  readonly externalAccount?: { readonly keyId: string; readonly keyFile: string } | undefined;
 }
 
 export interface HttpsSettings {

@@ -121,7 +121,7 @@ export class CertificateMonitor {
     const own = store.copies.get(store.find(host) ?? '');
     const validity = handshakes?.findValidity(host) ?? own;
     const certificate = validity && { ...validity, source: own?.source ?? 'caddy' };
-    const isOrdered = isOrderable(host, settings.acme?.domains ?? candidate?.elected?.domains ?? []);
+    const isOrdered = isOrderable(host, settings.acme ?? {}) || isOrderable(host, candidate?.elected ?? {});
     const isCaddys = proxy?.managesCertificates && isLeftToCaddy(host, settings.acme?.domains ?? []);
     const provider = isOrdered ? 'acme' : isCaddys ? 'caddy' : undefined;
     const probe = handshakes?.getState(host);
@@ -162,7 +162,7 @@ export class CertificateMonitor {
     }
     if (provider === 'caddy' && probeFailure === undefined) return undefined;
     const remedy = 'import one with rosterctl certificate import, or set --mute-certificate-alerts';
-    if (isWildcard(host)) return { reason: `a wildcard cannot be ordered over HTTP; ${remedy}` };
+    if (isWildcard(host)) return { reason: `a wildcard needs --acme-dns-hook for its domain; otherwise, ${remedy}` };
     if (provider === 'caddy') return { reason: `Caddy does not serve one (${probeFailure}); see its log` };
     return { reason: this.#deps.settings.acme ? `the host is not in an --acme-domain; ${remedy}` : remedy };
   }

@@ -15,7 +15,7 @@ import { CertificateReplica } from '../certificates/replica.ts';
 import { ReplicaFiles } from '../certificates/replica-files.ts';
 import type { HttpsSettings } from '../certificates/settings.ts';
 import { IssuerCandidate } from '../issuer/candidate.ts';
-import type { RoutedHost } from '../issuer/view.ts';
+import { type RoutedHost, usesDns } from '../issuer/view.ts';
 import { CertificateMonitor, type ServingProxy } from './monitor.ts';
 
 /** Polling notices renewals behind symbolic links, and lets the certificates of one interval share a reload. */
@@ -235,7 +235,8 @@ export class SiteCertificates {
     const { group, needsStore, acme } = this.#settings;
     const keyFile = this.#options.sharing?.keyFile;
     const isDenied = this.#group?.access === 'denied' && (needsStore || this.#replica!.listCertificates().size > 0);
-    const lacksRule = acme !== undefined && this.#services !== undefined && !this.#proxy?.answersChallenges;
+    const usesHttp = acme?.domains.some((domain) => !usesDns(domain, acme));
+    const lacksRule = usesHttp && this.#services !== undefined && !this.#proxy?.answersChallenges;
     return [
       isDenied &&
         `cannot read ${formatGroupPrefix(group)}: permission denied; grant this renderer the load-balancer preset`,

@@ -1,5 +1,6 @@
 /** What the issuer asks its driver to do, and what it learns in return. */
-import type { AcmeError, Order, RenewalWindow } from '../../../lib/acme/authority.ts';
+import type { AcmeError, ChallengeType, Order, RenewalWindow } from '../../../lib/acme/authority.ts';
+import type { HookVerb, TxtRecord } from '../../../lib/acme/dns-challenge.ts';
 import type { Certificate } from '../../../lib/certificates/certificate.ts';
 import type { ConditionalWrite } from '../certificates/replica.ts';
 
@@ -7,7 +8,7 @@ import type { ConditionalWrite } from '../certificates/replica.ts';
 export type OrderProgress =
   /** The tokens are spent, so this issuer may create the order. */
   | { readonly kind: 'reserved' }
-  | { readonly kind: 'polled'; readonly order: Order }
+  | { readonly kind: 'polled'; readonly order: Order; readonly txt?: TxtRecord }
   | { readonly kind: 'issued'; readonly certificate: Certificate }
   | { readonly kind: 'failed'; readonly reason: string; readonly retryAtMs?: number };
 
@@ -15,10 +16,20 @@ export type OrderProgress =
 export type OrderCall = { readonly host: string; readonly orderId: string } & (
   | { readonly kind: 'create'; readonly replaces: string | undefined }
   | { readonly kind: 'poll'; readonly url: string }
-  | { readonly kind: 'validate'; readonly order: Order }
+  /** Finds the TXT record that answers the order's DNS challenge. */
+  | { readonly kind: 'locate'; readonly order: Order }
+  | { readonly kind: 'validate'; readonly order: Order; readonly type: ChallengeType }
   | { readonly kind: 'finalize'; readonly order: Order; readonly key: string }
   | { readonly kind: 'download'; readonly url: string; readonly key: string }
 );
+
+/** It belongs to no host, so that a slow cleanup delays no certificate. */
+export interface DnsCall {
+  readonly kind: HookVerb | 'lookup';
+  readonly host?: undefined;
+  readonly challengeId: string;
+  readonly txt: TxtRecord;
+}
 
 export interface Save {
   readonly kind: 'save';
@@ -30,6 +41,7 @@ export interface Save {
 
 export type Action =
   | OrderCall
+  | DnsCall
   | Save
   | { readonly kind: 'connect'; readonly host?: undefined }
   /** Fetches a test challenge through the public name. */
@@ -45,6 +57,7 @@ export interface ActionResult {
   readonly error?: AcmeError;
   readonly isCommitted?: boolean;
   readonly checkFailure?: string | undefined;
+  readonly dnsFailure?: string | undefined;
   readonly window?: RenewalWindow | undefined;
   readonly progress?: OrderProgress;
   readonly retryAfterMs?: number | undefined;

@@ -5,10 +5,10 @@
 import { LIMITS_PATH } from '../../../model/certificates/record-keys.ts';
 import type { OrderRecord } from '../../../model/certificates/records.ts';
 import { isFairShare } from './budget.ts';
-import type { HostIssuance } from './host-state.ts';
-import { listIssuanceLimits, type OpenHost } from './order.ts';
+import type { HostIssuance, OpenHost } from './host-state.ts';
+import { listIssuanceLimits } from './order.ts';
 import type { Round } from './round.ts';
-import { describeUnready } from './view.ts';
+import { describeUnready, usesDns } from './view.ts';
 
 export const OPEN_ORDERS_MAX = 50;
 
@@ -67,7 +67,7 @@ export class OrderAdmission {
   }
 
   #reserve(round: Round, { state, record }: Applicant): void {
-    const { replica, budget, view } = round;
+    const { replica, budget } = round;
     const { host } = state;
     const baseId = round.replica.read(state.registerPath)?.current?.id ?? '';
     const order = { ...this.#createSecrets(), baseId, startedMs: round.nowMs };
@@ -75,7 +75,7 @@ export class OrderAdmission {
       replica.prepare(state.recordPath, { ...record, order }),
       replica.prepare(LIMITS_PATH, budget.spend(ORDER_LIMITS, state)),
     ];
-    const message = `ordering a certificate${describeUnready(view.listUnready(host))}`;
+    const message = `ordering a certificate${describeUnready(round.listUnready(host))}`;
     round.take({ kind: 'save', host, changes, event: { isFailure: false, message, fields: { host } } });
     state.expect(order.id);
     this.endTurn(state.service);
@@ -90,7 +90,7 @@ export class OrderAdmission {
 
 /** Takes the host through its backoff, the limits and the test challenge. Returns whether it has passed them all. */
 function prepare(round: Round, { state, record, overdueMs = Number.POSITIVE_INFINITY }: Applicant): boolean {
-  const { nowMs, budget, settings, timing, view } = round;
+  const { nowMs, budget, settings, timing } = round;
   const { host, check } = state;
   const defer = (retryAtMs: number, reason: string | undefined): false => {
     state.obstacle = reason === undefined ? undefined : { reason, retryAtMs };
@@ -98,11 +98,11 @@ function prepare(round: Round, { state, record, overdueMs = Number.POSITIVE_INFI
     return false;
   };
   if (nowMs < record.retryAtMs) return defer(record.retryAtMs, record.error);
-  const needsCheck = !settings.skipsCheck && round.waitsUntil(overdueMs);
+  const needsCheck = !settings.skipsCheck && !usesDns(host, settings) && round.waitsUntil(overdueMs);
   const isCheckFresh = nowMs < check.staleAtMs;
   const failure = needsCheck ? check.failure : undefined;
   if (failure !== undefined && isCheckFresh)
-    return defer(check.staleAtMs, failure + describeUnready(view.listUnready(host)));
+    return defer(check.staleAtMs, failure + describeUnready(round.listUnready(host)));
   const limits = [...listIssuanceLimits(round, state), ...ORDER_LIMITS];
   const shortage = budget.findShortage(limits, state);
   if (shortage !== undefined)
@@ -110,7 +110,7 @@ function prepare(round: Round, { state, record, overdueMs = Number.POSITIVE_INFI
   budget.claim(limits, state);
   if (failure === undefined) state.obstacle = record.error === undefined ? undefined : { reason: record.error };
   state.waitingSinceMs ??= nowMs;
-  if (view.listUnready(host).length > 0 && round.waitsUntil(state.waitingSinceMs + timing.readinessMs)) return false;
+  if (round.listUnready(host).length > 0 && round.waitsUntil(state.waitingSinceMs + timing.readinessMs)) return false;
   if (!needsCheck || isCheckFresh) return true;
   round.take({ kind: 'check', host });
   return false;

@@ -1,4 +1,5 @@
 /** What this issuer has learned about an open order beyond its record, and when it may ask the CA again. */
+import type { TxtRecord } from '../../../lib/acme/dns-challenge.ts';
 import { DAY_MS } from '../../../model/certificates/validity.ts';
 import type { ActionResult, OrderCall, OrderProgress } from './actions.ts';
 import type { IssuerTiming } from './timing.ts';
@@ -19,6 +20,11 @@ export class Attempt {
 
   get progress(): OrderProgress | undefined {
     return this.#progress;
+  }
+
+  /** Set once the DNS challenge has been located. */
+  get txt(): TxtRecord | undefined {
+    return this.#progress?.kind === 'polled' ? this.#progress.txt : undefined;
   }
 
   get notBeforeMs(): number {

@@ -32,6 +32,9 @@ interface Shortage {
 /** Without the Public Suffix List, `a.co.uk` and `b.co.uk` share a limit, which errs on the safe side. */
 export const findRegisteredDomain = (host: string): string => host.split('.').slice(-2).join('.');
 
+/** A wildcard is validated as its apex. */
+const toIdentifier = (host: string): string => host.replace(/^\*\./, '');
+
 /** A bucket as of this round. */
 interface Bucket {
   readonly key: string;
@@ -103,7 +106,7 @@ export class IssuanceBudget {
   #listBuckets(name: LimitName, { host, domain, service }: CertificateDemand): Bucket[] {
     const limit = this.#settings.limits[name];
     if (limit === undefined) return [];
-    const subject = name === 'orders' ? '' : name === 'domain' ? domain : host;
+    const subject = name === 'orders' ? '' : name === 'domain' ? domain : name === 'host' ? host : toIdentifier(host);
     const buckets = getOrCreate(this.#buckets, name, () => new Map<string, Bucket>());
     const bucket = getOrCreate(buckets, subject, () => this.#readBucket(this.#formatKey(name, subject), limit));
     if (name === 'host' || name === 'failures') return [bucket];

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto';
 import type { EtcdClient } from '../../../client/kv/api.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
 import { isTransient } from '../../../core/errors.ts';
+import { checkHook } from '../../../lib/acme/dns-hook.ts';
 import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
@@ -21,7 +22,7 @@ import type { AcmeSettings } from '../certificates/settings.ts';
 import { describeDisagreement, electIssuer, findIncumbent, findObjection } from './election.ts';
 import { MemberKey, VOTES_PATH } from './member-key.ts';
 import type { Term } from './term.ts';
-import { type IssuerView, isOrderable, type Obstacle } from './view.ts';
+import { type IssuerView, isOrderableOverHttp, type Obstacle } from './view.ts';
 
 /** After a start or a restore, the other renderers get this long to write back the certificates that the store lacks. */
 export const SETTLE_MS = 10_000;
@@ -59,6 +60,7 @@ export class IssuerCandidate {
   #elected: ListedMember | undefined;
   #term: Term | undefined;
   #error: string | undefined;
+  #hookProblem: string | undefined;
   /** On the `performance.now()` clock. */
   #handover: { readonly problem: string | undefined; readonly untilMs: number } | undefined;
 
@@ -79,7 +81,8 @@ export class IssuerCandidate {
     const { settings } = this.#deps;
     const error = this.#error ?? this.#term?.driver.issuer.problem ?? this.#findHandoverProblem();
     const failure = settings && error && `cannot order certificates from ${settings.directory}: ${error}`;
-    return [failure || [], describeDisagreement(this.#members) ?? []].flat();
+    const hookProblem = this.#hookProblem && `--acme-dns-hook: ${this.#hookProblem}`;
+    return [failure || [], hookProblem ?? [], describeDisagreement(this.#members) ?? []].flat();
   }
 
   /** Why no host can get a certificate. This renderer's own error does not count while another renderer is elected. */
@@ -134,6 +137,7 @@ export class IssuerCandidate {
     if (isStalled) this.#handover = { problem: this.outage?.reason, untilMs: performance.now() + HANDOVER_MS };
     // A new record is the youngest one.
     if (isStalled || isOverwritten) await this.#resign();
+    this.#hookProblem = settings?.dns && checkHook(settings.dns.hook);
     this.#own = { member: this.#describe(account, hosts), hosts };
     this.#memberKey ??= MemberKey.forCandidacy(client, group.prefix);
     this.#memberKey.update(this.#own.member, group.cipher);
@@ -171,12 +175,13 @@ export class IssuerCandidate {
   #describe({ thumbprint }: Account, hosts: IssuerView['hosts']): CertificateGroupMember {
     const { settings, node } = this.#deps;
     if (settings === undefined) return { node, digest: '' };
-    const orderable = [...hosts.keys()].filter((host) => isOrderable(host, settings.domains)).sort();
+    const orderable = [...hosts.keys()].filter((host) => isOrderableOverHttp(host, settings.domains)).sort();
     const unconfirmed = orderable.filter((host) => !this.#deps.answersChallenge(host));
     return {
       node,
       directory: settings.directory,
       domains: [...new Set(settings.domains)].sort(),
+      dnsDomains: this.#hookProblem === undefined ? [...new Set(settings.dnsDomains)].sort() : [],
       digest: digest([thumbprint, ...orderable].join()),
       unconfirmed: unconfirmed.length > REPORTED_ITEMS_MAX ? undefined : unconfirmed,
     };

@@ -1,10 +1,11 @@
 /** Performs the issuer's actions for as long as this renderer is elected. */
 import { AcmeError, type Authority, type Order } from '../../../lib/acme/authority.ts';
+import type { DnsSolver } from '../../../lib/acme/dns-challenge.ts';
 import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import type { Certificate } from '../../../lib/certificates/certificate.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
 import type { ConditionalWrite } from '../certificates/replica.ts';
-import type { Action, ActionResult, Save } from './actions.ts';
+import type { Action, ActionResult, DnsCall, Save } from './actions.ts';
 import type { Issuer } from './issuer.ts';
 import type { IssuerView, Obstacle } from './view.ts';
 
@@ -15,6 +16,8 @@ const ROUND_DELAY_MS = 10;
 
 export interface DriverDeps extends Omit<IssuerView, 'nowMs' | 'hosts'> {
   readonly authority: Authority;
+  /** Required if the issuer has DNS domains. */
+  readonly dns?: DnsSolver | undefined;
   readonly log: Logger;
   readHosts(): IssuerView['hosts'];
   /** Never rejects. Resolves once the replica reflects the outcome. */
@@ -98,8 +101,16 @@ export class IssuerDriver {
         return toResult(await authority.createOrder(action.host, action.replaces));
       case 'poll':
         return toResult(await authority.readOrder(action.url));
+      case 'locate': {
+        const txt = await this.#deps.dns!.locate(action.host, await authority.readDnsToken(action.order));
+        return { progress: { kind: 'polled', order: action.order, txt } };
+      }
+      case 'present':
+      case 'lookup':
+      case 'cleanup':
+        return { dnsFailure: await this.#callDns(action) };
       case 'validate':
-        return authority.requestValidation(action.order);
+        return authority.requestValidation(action.order, action.type);
       case 'finalize':
         return toResult(await authority.finalizeOrder(action.order, action.host, action.key));
       case 'download': {
@@ -107,6 +118,13 @@ export class IssuerDriver {
         return { progress: { kind: 'issued', certificate: this.#deps.parseCertificate(`${action.key}\n${chain}`) } };
       }
     }
+  }
+
+  async #callDns({ kind, txt }: DnsCall): Promise<string | undefined> {
+    const { dns, log } = this.#deps;
+    const error = await (kind === 'lookup' ? dns!.lookUp(txt) : dns!.runHook(kind, txt));
+    if (kind === 'cleanup' && error !== undefined) log.warn({ record: txt.name, error }, 'cannot remove a TXT record');
+    return error;
   }
 
   async #save({ changes, event }: Save): Promise<ActionResult> {

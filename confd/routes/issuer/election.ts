@@ -38,17 +38,25 @@ export function findObjection(
   return `the group's CA is ${incumbent} until it has been changed on ${listNodes(loyal)} too${remedy}`;
 }
 
+/** Prefers a renderer with a DNS hook. */
 export function electIssuer<T extends CertificateGroupMember>(electorate: Electorate<T>): T | undefined {
-  return electorate.members.find(({ directory }) => directory && findObjection(directory, electorate) === undefined);
+  const eligible = electorate.members.filter(
+    ({ directory }) => directory && findObjection(directory, electorate) === undefined,
+  );
+  // Version 0.5.0 always chooses the oldest one, and all renderers must agree.
+  if (eligible.some(({ dnsDomains }) => dnsDomains === undefined)) return eligible[0];
+  return eligible.find(({ dnsDomains = [] }) => dnsDomains.length > 0) ?? eligible[0];
 }
 
 const listNodes = (members: readonly CertificateGroupMember[]): string =>
   [...new Set(members.map(({ node }) => node))].sort().slice(0, NAMED_NODES_MAX).join(', ');
 
-/** Returns undefined if all members have the same CA and domains. */
+/** Returns undefined if all members have the same CA, domains and challenge types. */
 export function describeDisagreement(members: readonly CertificateGroupMember[]): string | undefined {
-  const describe = ({ directory, domains = [] }: CertificateGroupMember): string =>
-    directory === undefined ? 'no --acme-email' : `${directory} for ${domains.join()}`;
+  const describe = ({ directory, domains = [], dnsDomains = [] }: CertificateGroupMember): string => {
+    const hook = dnsDomains.length === 0 ? '' : ` with a DNS hook for ${dnsDomains.join()}`;
+    return directory === undefined ? 'no --acme-email' : `${directory} for ${domains.join()}${hook}`;
+  };
   const factions = [...groupBy(members, describe)].map(([settings, own]) => `${settings} on ${listNodes(own)}`);
   if (factions.length < 2) return undefined;
   return `the load balancers have different --acme flags, so challenges may fail: ${factions.sort().join('; ')}`;

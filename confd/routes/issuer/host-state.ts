@@ -1,5 +1,7 @@
 /** What the issuer remembers about a host. It is lost with the issuer, at no cost to the limits. */
 import type { RecordPath } from '../../../model/certificates/record-keys.ts';
+import type { OpenOrder, OrderRecord } from '../../../model/certificates/records.ts';
+import { toWildcard } from '../../../model/routes/route.ts';
 import type { Action, ActionResult } from './actions.ts';
 import { Attempt } from './attempt.ts';
 import { type CertificateDemand, findRegisteredDomain } from './budget.ts';
@@ -20,11 +22,22 @@ interface Check {
 
 const UNCHECKED: Check = { failures: 0, staleAtMs: 0 };
 
+export interface OpenHost {
+  readonly state: HostIssuance;
+  readonly record: OrderRecord;
+  readonly order: OpenOrder;
+  readonly attempt: Attempt;
+  /** Unset if the host has lost its route, or has got another certificate. Its order then rests. */
+  readonly isWanted: boolean;
+}
+
 export class HostIssuance implements CertificateDemand {
   readonly host: string;
   readonly domain: string;
   readonly registerPath: RecordPath<'acme'>;
   readonly recordPath: RecordPath<'orders'>;
+  /** Undefined if the host is a wildcard itself. */
+  readonly wildcard: { readonly host: string; readonly registerPath: RecordPath<'acme'> } | undefined;
   /** The last service that had the route. */
   service = '';
   readonly renewal = new Renewal();
@@ -39,6 +52,8 @@ export class HostIssuance implements CertificateDemand {
     this.domain = findRegisteredDomain(host);
     this.registerPath = `acme/${host}`;
     this.recordPath = `orders/${host}`;
+    const wildcard = toWildcard(host);
+    this.wildcard = wildcard === host ? undefined : { host: wildcard, registerPath: `acme/${wildcard}` };
   }
 
   /** If a record with this random ID appears, the tokens have been spent, even if the store's response is lost. */

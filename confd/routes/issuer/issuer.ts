@@ -14,13 +14,15 @@ import type { AcmeSettings } from '../certificates/settings.ts';
 import type { Action, ActionResult } from './actions.ts';
 import { type Applicant, type CreateSecrets, OrderAdmission } from './admission.ts';
 import { AuthorityConnection } from './connection.ts';
-import { HostIssuance } from './host-state.ts';
-import { advanceOrders, isStarting, type OpenHost } from './order.ts';
+import { DnsChallenges } from './dns-challenges.ts';
+import { HostIssuance, type OpenHost } from './host-state.ts';
+import { advanceOrders, isStarting } from './order.ts';
 import { isCovered } from './renewal.ts';
 import { Round } from './round.ts';
 import { DEFAULT_LIFETIME_MS, IssuerTiming } from './timing.ts';
 import { confirmExpiry, removeStaleRecords, savePauses } from './upkeep.ts';
 import { type IssuerView, isOrderable, type Obstacle } from './view.ts';
+import { isCoveredByWildcard } from './wildcard.ts';
 
 export interface IssuerDeps {
   readonly settings: AcmeSettings;
@@ -33,6 +35,7 @@ export interface IssuerDeps {
 export class Issuer {
   readonly #deps: IssuerDeps;
   readonly #connection = new AuthorityConnection();
+  readonly #dns = new DnsChallenges();
   readonly #admission: OrderAdmission;
   readonly #hosts = new Map<string, HostIssuance>();
   readonly #running = new Set<Action>();
@@ -73,7 +76,9 @@ export class Issuer {
       savePauses(round, this.#connection.pauses);
       const { open, applicants } = this.#survey(round);
       const mayOrder = this.#connection.acceptsOrders(round);
-      advanceOrders(round, open, mayOrder);
+      if (round.settings.dnsDomains.length > 0) this.#dns.survey(round, open);
+      advanceOrders(round, open, this.#dns, mayOrder);
+      this.#dns.advance(round);
       const wanted = open.filter(({ isWanted }) => isWanted);
       this.#admission.admit(round, applicants, wanted, mayOrder && !open.some(isStarting));
       confirmExpiry(round);
@@ -90,6 +95,7 @@ export class Issuer {
       const failures = result.isCommitted ? 0 : this.#saveBackoff.failures + 1;
       this.#saveBackoff = { failures, untilMs: failures === 0 ? 0 : nowMs + this.#timing.afterFailedSave(failures) };
     }
+    if ('challengeId' in action) this.#dns.record(action, result.dnsFailure, nowMs, this.#timing);
     const state = this.#hosts.get(action.host ?? '');
     state?.record(action, result, nowMs, this.#timing);
     if (state !== undefined && result.checkFailure !== undefined) this.#admission.endTurn(state.service);
@@ -110,7 +116,8 @@ export class Issuer {
       const { order } = record;
       const external = round.view.hosts.get(host)?.external;
       const current = replica.read(state.registerPath)?.current;
-      const isWanted = external !== undefined && !isCovered(round, external);
+      const isWanted =
+        external !== undefined && !isCovered(round, external) && !isCoveredByWildcard(round, state, this.#hosts);
       if (order === undefined && isWanted && state.renewal.isDue(round, host, current, phase)) {
         const existing = external.concat(current ?? []);
         const overdueMs = existing.length === 0 ? undefined : Math.max(...existing.map(findOverdueTime));
@@ -127,8 +134,7 @@ export class Issuer {
   #trackRoutes(round: Round): void {
     const { hosts } = round.view;
     for (const [host, { service }] of hosts) {
-      if (!this.#hosts.has(host) && isOrderable(host, round.settings.domains))
-        this.#hosts.set(host, new HostIssuance(host));
+      if (!this.#hosts.has(host) && isOrderable(host, round.settings)) this.#hosts.set(host, new HostIssuance(host));
       const state = this.#hosts.get(host);
       if (state !== undefined) state.service = service;
     }

@@ -7,16 +7,16 @@
 import type { Order } from '../../../lib/acme/authority.ts';
 import type { Certificate } from '../../../lib/certificates/certificate.ts';
 import { LIMITS_PATH } from '../../../model/certificates/record-keys.ts';
-import type { OpenOrder, OrderRecord } from '../../../model/certificates/records.ts';
+import type { OrderRecord } from '../../../model/certificates/records.ts';
 import { knowsVersion, replaceValue } from '../../../model/certificates/register.ts';
 import { DAY_MS, measureLifetime } from '../../../model/certificates/validity.ts';
 import type { LimitName } from '../certificates/settings.ts';
 import type { IssuerStep, Save } from './actions.ts';
-import type { Attempt } from './attempt.ts';
-import type { HostIssuance } from './host-state.ts';
+import type { DnsChallenges } from './dns-challenges.ts';
+import type { HostIssuance, OpenHost } from './host-state.ts';
 import type { Round } from './round.ts';
 import { IssuerTiming, RETRY_AFTER_MS_MAX } from './timing.ts';
-import { describeUnready } from './view.ts';
+import { describeUnready, usesDns } from './view.ts';
 
 /** The Date header is truncated to seconds, and may come from another of the CA's servers. */
 const CLOCK_TOLERANCE_MS = 5_000;
@@ -24,15 +24,6 @@ const CLOCK_TOLERANCE_MS = 5_000;
 const RENEWAL_MS_MAX = 110 * DAY_MS;
 /** The CA spends its tokens at issuance. If that is delayed for longer, the budget has refilled too early. */
 const COUNT_VALID_MS = 3 * 3_600_000;
-
-export interface OpenHost {
-  readonly state: HostIssuance;
-  readonly record: OrderRecord;
-  readonly order: OpenOrder;
-  readonly attempt: Attempt;
-  /** Unset if the host has lost its route, or has got another certificate. Its order then rests. */
-  readonly isWanted: boolean;
-}
 
 /** Renewals are exempt from the limit per domain. */
 export function listIssuanceLimits(round: Round, state: HostIssuance): LimitName[] {
@@ -47,7 +38,7 @@ export const isStarting = ({ order, attempt, isWanted }: OpenHost): boolean =>
   order.url === undefined && attempt.progress !== undefined && (isWanted || attempt.progress.kind !== 'reserved');
 
 /** Creates an order only while no other one's URL is unsaved, so a kill loses at most one. */
-export function advanceOrders(round: Round, open: readonly OpenHost[], mayCreate: boolean): void {
+export function advanceOrders(round: Round, open: readonly OpenHost[], dns: DnsChallenges, mayCreate: boolean): void {
   const isUnsaved = ({ state, order, attempt }: OpenHost): boolean =>
     round.findRunning(state.host)?.kind === 'create' ||
     (order.url === undefined && attempt.progress?.kind === 'polled');
@@ -57,7 +48,7 @@ export function advanceOrders(round: Round, open: readonly OpenHost[], mayCreate
     const retryAtMs = attempt.failure === undefined ? undefined : attempt.notBeforeMs;
     state.obstacle = reason === undefined ? undefined : { reason, retryAtMs };
     if (round.findRunning(state.host) !== undefined) continue;
-    const step = saveOutcome(round, entry) ?? proceed(round, entry);
+    const step = saveOutcome(round, entry) ?? proceed(round, entry, dns);
     const isCreation = typeof step === 'object' && step.kind === 'create';
     if (!isCreation || (mayCreate && !open.some(isUnsaved))) round.take(step);
   }
@@ -77,12 +68,12 @@ function saveOutcome(round: Round, entry: OpenHost): IssuerStep | undefined {
   return saveRecord(round, entry, { ...record, order: undefined });
 }
 
-function proceed(round: Round, entry: OpenHost): IssuerStep | undefined {
+function proceed(round: Round, entry: OpenHost, dns: DnsChallenges): IssuerStep | undefined {
   const { state, record, order, attempt } = entry;
   const { progress } = attempt;
   const call = { host: state.host, orderId: order.id };
   if (!entry.isWanted || round.waitsUntil(attempt.notBeforeMs)) return undefined;
-  if (progress?.kind === 'polled') return followStatus(round, entry, progress.order);
+  if (progress?.kind === 'polled') return followStatus(round, entry, dns, progress.order);
   if (order.url !== undefined) return { kind: 'poll', ...call, url: order.url };
   if (progress?.kind !== 'reserved') return undefined;
   // The CA may have rejected the last order because it does not know the certificate.
@@ -96,11 +87,15 @@ function isObsolete(round: Round, { state, order }: OpenHost): boolean {
   return order.baseId !== (register?.current?.id ?? '') || (register !== undefined && knowsVersion(register, order.id));
 }
 
-function followStatus(round: Round, entry: OpenHost, polled: Order): IssuerStep | undefined {
+function followStatus(round: Round, entry: OpenHost, dns: DnsChallenges, polled: Order): IssuerStep | undefined {
   const { state, order, attempt } = entry;
   const call = { host: state.host, orderId: order.id };
   const { status, certificateUrl, error } = polled;
-  if (status === 'pending' && !attempt.hasRequestedValidation) return { kind: 'validate', ...call, order: polled };
+  if (status === 'pending' && !attempt.hasRequestedValidation) {
+    if (!usesDns(state.host, round.settings)) return { kind: 'validate', ...call, order: polled, type: 'http-01' };
+    const step = dns.prove(round, entry, polled);
+    return typeof step === 'string' ? fail(round, entry, step) : step;
+  }
   if (status === 'invalid' || error !== undefined) return fail(round, entry, error ?? 'the CA has rejected the order');
   if (certificateUrl !== undefined) return { kind: 'download', ...call, url: certificateUrl, key: order.key };
   if (status !== 'ready') return { kind: 'poll', ...call, url: polled.url };
@@ -145,12 +140,12 @@ function complete(round: Round, entry: OpenHost, certificate: Certificate): Issu
 }
 
 function fail(round: Round, entry: OpenHost, reason: string, suggestedAtMs = 0): Save {
-  const { nowMs, settings, timing, view } = round;
+  const { nowMs, settings, timing } = round;
   const { host } = entry.state;
   const failures = entry.record.failures + 1;
   const backoffEndMs = nowMs + timing.afterFailedOrder(failures);
   const retryAtMs = Math.max(backoffEndMs, Math.min(suggestedAtMs, nowMs + RETRY_AFTER_MS_MAX));
-  const error = reason + describeUnready(view.listUnready(host));
+  const error = reason + describeUnready(round.listUnready(host));
   const fields = { host, error, nextAttempt: new Date(retryAtMs).toISOString() };
   return {
     ...saveRecord(round, entry, { directory: settings.directory, failures, retryAtMs, error }),

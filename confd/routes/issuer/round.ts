@@ -7,16 +7,21 @@ import type { AcmeSettings } from '../certificates/settings.ts';
 import type { Action, IssuerStep } from './actions.ts';
 import { IssuanceBudget } from './budget.ts';
 import type { IssuerTiming } from './timing.ts';
-import type { IssuerView } from './view.ts';
+import { type IssuerView, usesDns } from './view.ts';
 
 /**
  * Limits on the actions in progress. Saves do not overlap, because most of them write the same record. Advice has slots of
  * its own, because a new issuer asks about every certificate, and the orders must not wait for that.
  */
-const SLOTS = { connect: 1, save: 1, check: 16, advise: 4, order: 8 } as const;
+const SLOTS = { connect: 1, save: 1, check: 16, advise: 4, order: 8, hook: 1, lookup: 8 } as const;
 type Slot = keyof typeof SLOTS;
 
-const toSlot = (action: Action): Slot => ('orderId' in action ? 'order' : action.kind);
+function toSlot(action: Action): Slot {
+  if ('orderId' in action) return 'order';
+  return action.kind === 'present' || action.kind === 'cleanup' ? 'hook' : action.kind;
+}
+
+const toSubject = (action: Action): string | undefined => ('challengeId' in action ? action.challengeId : action.host);
 
 export interface RoundSources {
   readonly settings: AcmeSettings;
@@ -35,7 +40,7 @@ export class Round {
   readonly actions: Action[] = [];
   wakeAtMs = Number.POSITIVE_INFINITY;
   readonly #free: Record<Slot, number> = { ...SLOTS };
-  /** A host has at most one action in progress. */
+  /** A host or a TXT record has at most one action in progress. */
   readonly #running = new Map<string, Action>();
 
   constructor(view: IssuerView, { settings, replica, timing, running }: RoundSources) {
@@ -48,11 +53,11 @@ export class Round {
     for (const action of running) this.#occupy(action);
   }
 
-  /** Starts the action if its host is idle and a slot is free. Otherwise, another action's result leads to a new round. */
+  /** Starts the action if its subject is idle and a slot is free. Otherwise, another action's result leads to a new round. */
   take(step: IssuerStep | undefined): void {
     if (typeof step === 'number') this.waitsUntil(step);
     if (typeof step !== 'object' || !this.hasSlot(toSlot(step))) return;
-    if (step.host !== undefined && this.#running.has(step.host)) return;
+    if (this.#running.has(toSubject(step) ?? '')) return;
     this.#occupy(step);
     this.actions.push(step);
   }
@@ -73,8 +78,13 @@ export class Round {
     for (const slot of slots) this.#free[slot] = 0;
   }
 
-  findRunning(host: string): Action | undefined {
-    return this.#running.get(host);
+  findRunning(subject: string): Action | undefined {
+    return this.#running.get(subject);
+  }
+
+  /** The load balancers take no part in a DNS challenge. */
+  listUnready(host: string): readonly string[] {
+    return usesDns(host, this.settings) ? [] : this.view.listUnready(host);
   }
 
   /** The progress with another CA does not count. */
@@ -86,6 +96,7 @@ export class Round {
 
   #occupy(action: Action): void {
     this.#free[toSlot(action)]--;
-    if (action.host !== undefined) this.#running.set(action.host, action);
+    const subject = toSubject(action);
+    if (subject !== undefined) this.#running.set(subject, action);
   }
 }

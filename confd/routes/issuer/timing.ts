@@ -44,6 +44,21 @@ export class IssuerTiming {
     return this.#scale(HOUR_MS, 4);
   }
 
+  /** How long a TXT record may take to reach all name servers of its zone. */
+  get propagationMs(): number {
+    return this.#scale(30 * MINUTE_MS, 4);
+  }
+
+  /** How long a TXT record may be invisible before that is reported. */
+  get patienceMs(): number {
+    return this.#scale(MINUTE_MS, 8);
+  }
+
+  /** The wait after a TXT record has appeared, because the CA may reach other instances of an anycast name server. */
+  get settlingMs(): number {
+    return this.#scale(5 * SECOND_MS, 100);
+  }
+
   /** The minimum time between two certificates for a host, in case the CA keeps asking for a renewal. */
   get restMs(): number {
     return this.#scale(HOUR_MS, 10);

@@ -22,15 +22,29 @@ export interface Obstacle {
   readonly retryAtMs?: number | undefined;
 }
 
-export const isOrderable = (host: string, domains: readonly string[]): boolean =>
+/** From a renderer's settings, or from its record in the group. */
+interface Scope {
+  readonly domains?: readonly string[];
+  readonly dnsDomains?: readonly string[];
+}
+
+export const usesDns = (host: string, { dnsDomains = [] }: Scope): boolean => isInDomains(host, dnsDomains);
+
+export const isOrderableOverHttp = (host: string, domains: readonly string[]): boolean =>
   !isWildcard(host) && isInDomains(host, domains);
+
+export const isOrderable = (host: string, scope: Scope): boolean =>
+  usesDns(host, scope) || isOrderableOverHttp(host, scope.domains ?? []);
 
 /** No public CA issues certificates for these. */
 const PRIVATE_HOST = /(?:^|[.])(?:localhost|local|internal|home[.]arpa)$/;
 
+/** RFC 2606. Caddy would ask a public CA for these, in vain. */
+const RESERVED_HOST = /(?:^|[.])(?:test|example|invalid)$/;
+
 /** Whether Caddy may provide the certificate of a new host itself. */
 export const isLeftToCaddy = (host: string, domains: readonly string[]): boolean =>
-  domains.length === 0 || (PRIVATE_HOST.test(host) && !isOrderable(host, domains));
+  domains.length === 0 ? !RESERVED_HOST.test(host) : PRIVATE_HOST.test(host) && !isOrderableOverHttp(host, domains);
 
 export const describeUnready = (nodes: readonly string[]): string =>
   nodes.length === 0 ? '' : `; not confirmed to answer the challenge: ${nodes.slice(0, 10).join(', ')}`;

@@ -1,5 +1,5 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { runInit } from '../../../cli/init/command.ts';
 import { planServiceFile } from '../../../cli/init/service-file.ts';
@@ -54,6 +54,17 @@ describe('roster init renderer --acme-email', () => {
     expect(readResource()).toBe(resource);
   });
 
+  it('saves the paths of the DNS hook and the HMAC key', async () => {
+    const { init, acme, write, readVariables } = createFixture();
+    const [hook, macKey] = [write('hook', '', 0o700), write('eab.key', 'c2VjcmV0\n')];
+    await init(`${acme} --acme-dns-hook ${relative('.', hook)} --acme-eab-kid k --acme-eab-key-file ${macKey}`);
+    expect(readVariables()).toMatchObject({
+      CONFD_ACME_DNS_HOOK: hook,
+      CONFD_ACME_EAB_KID: 'k',
+      CONFD_ACME_EAB_KEY_FILE: macKey,
+    });
+  });
+
   it('turns ordering off with an empty address, and keeps the key file', async () => {
     const { init, acme, readVariables } = createFixture();
     await init(`${acme} --acme-skip-check`);
@@ -86,6 +97,11 @@ describe('roster init renderer --acme-email', () => {
     [`${ACME} --secret-key-file DIR/open.key`, 'other users can access it'],
     [`${ACME} --secret-key-file DIR/spring.key`, 'has no encryption key'],
     [`${ACME} --secret-key-file DIR/lb.key --acme-ca-file DIR/lb.key`, 'contains no certificate'],
+    [`${ACME} --secret-key-file DIR/lb.key --acme-dns-hook DIR/lb.key`, 'must be an executable file'],
+    [
+      `${ACME} --secret-key-file DIR/lb.key --acme-eab-kid k --acme-eab-key-file DIR/spring.key`,
+      "only the CA's HMAC key",
+    ],
   ])('rejects "%s" and writes nothing', async (line, message) => {
     const { init, directory, write } = createFixture();
     write('open.key', SecretKeys.generateKeyLine('k1'), 0o644);

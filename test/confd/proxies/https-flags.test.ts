@@ -18,6 +18,14 @@ it("orders from Let's Encrypt within its limits by default, and from another CA 
   expect((await read(`${ACME} ${limit} --acme-directory https://ca.test/dir`)).acme?.limits).toEqual(raised);
 });
 
+it('uses the DNS hook for all domains, or for the named ones', async () => {
+  expect((await read(ACME)).acme?.dnsDomains).toEqual([]);
+  const resolvers = ['10.0.0.2', '10.0.0.2:5353', 'fd00::1', '[fd00::1]:53'];
+  const hook = `${ACME} --acme-dns-hook /hook --acme-dns-resolver ${resolvers.join()}`;
+  expect((await read(hook)).acme).toMatchObject({ dnsDomains: ['example.com'], dns: { hook: '/hook', resolvers } });
+  expect((await read(`${hook} --acme-dns-domain a.example.com`)).acme?.dnsDomains).toEqual(['a.example.com']);
+});
+
 it('is turned off by an empty address', async () => {
   expect(await read('--acme-email=', { CONFD_ACME_DOMAIN: 'a.com' })).toMatchObject({ acme: undefined });
 });
@@ -35,6 +43,12 @@ it.for([
   [`${ACME} --acme-directory http://ca.test/`, 'https://'],
   [`${ACME} --acme-limit orders=0/1h`, 'NAME=COUNT/DURATION'],
   [`${ACME} --acme-limit weekly=1/1h`, 'NAME=COUNT/DURATION'],
+  [`${ACME} --acme-dns-domain example.com`, 'requires --acme-dns-hook'],
+  [`${ACME} --acme-dns-hook /hook --acme-dns-domain b.c`, 'not in an --acme-domain'],
+  [`${ACME} --acme-dns-hook /hook --acme-dns-resolver dns.test`, 'expected an IP address'],
+  [`${ACME} --acme-dns-hook /hook --acme-dns-resolver 10.0.0.2:0`, 'expected an IP address'],
+  [`${ACME} --acme-eab-kid k`, 'requires --acme-eab-key-file'],
+  [`${ACME} --acme-eab-key-file k`, 'requires --acme-eab-kid'],
 ])('rejects %s', async ([line, message]) => {
   await expect(read(line!)).rejects.toThrow(message);
 });

@@ -51,7 +51,7 @@ describe('account', () => {
     expect([sentTo('/new-account').length, sentTo('/new-order').length]).toEqual([2, 2]);
   });
 
-  test('explains that external accounts are unsupported', async () => {
+  test('names the flags for an external account', async () => {
     const flagged = reply({ ...DIRECTORY, meta: { externalAccountRequired: true } });
     await script({ '/directory': flagged }).client.connect();
     for (const routes of [
@@ -148,7 +148,7 @@ describe('orders', () => {
       '/authz': authorization(status, { status: challenge }),
       '/challenge': reply({}, { 'retry-after': '2' }),
     });
-    const { retryAfterMs } = await client.requestValidation(await client.createOrder(HOST));
+    const { retryAfterMs } = await client.requestValidation(await client.createOrder(HOST), 'http-01');
     expect(retryAfterMs).toBe(payloads.length === 0 ? undefined : 2_000);
     expect(sentTo('/authz')[0]!.payload).toBe('');
     expect(sentTo('/challenge').map(({ payload }) => payload)).toEqual(payloads);
@@ -160,9 +160,9 @@ describe('orders', () => {
       '/challenge': problem(409, 'conflict'),
     });
     const order = await client.createOrder(HOST);
-    await client.requestValidation(order);
+    await client.requestValidation(order, 'http-01');
     routes['/authz'] = reply({ status: 'pending', challenges: [null] });
-    await expect(client.requestValidation(order)).rejects.toThrow('no HTTP-01 challenge');
+    await expect(client.requestValidation(order, 'http-01')).rejects.toThrow('no HTTP-01 challenge');
   });
 
   test('tolerate a validation that has just ended', async () => {
@@ -170,7 +170,7 @@ describe('orders', () => {
       '/authz': inTurn(authorization('pending', { status: 'pending' }), authorization('invalid', {})),
       '/challenge': problem(400, 'malformed'),
     });
-    await expect(client.requestValidation(await client.createOrder(HOST))).resolves.toEqual({});
+    await expect(client.requestValidation(await client.createOrder(HOST), 'http-01')).resolves.toEqual({});
   });
 
   test.for<[unknown, HttpResponse, string]>([

@@ -1,4 +1,4 @@
-import { X509Certificate } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { expect, type TestContext, test, vi } from 'vitest';
@@ -47,11 +47,22 @@ function waitForStatus(client: AcmeClient, { url }: Order, status: Order['status
 async function issue(client: AcmeClient, host: string, replaces?: string): Promise<string> {
   const key = generateKey();
   const order = await client.createOrder(host, replaces);
-  await client.requestValidation(order);
+  await client.requestValidation(order, 'http-01');
   await client.finalizeOrder(await waitForStatus(client, order, 'ready'), host, key);
   const { certificateUrl } = await waitForStatus(client, order, 'valid');
   return (await client.downloadCertificate(certificateUrl!)) + key;
 }
+
+test('binds the account to an external one, and finds it again', async (context) => {
+  const key = randomBytes(32);
+  const { client, createClient, defaults } = await setUp(context, { macKeys: { customer: key.toString('base64url') } });
+  const bind = (macKey: Uint8Array) => createClient({ externalAccount: { keyId: 'customer', readKey: () => macKey } });
+  await expect(client.connect()).rejects.toThrow('set --acme-eab-kid');
+  await expect(bind(randomBytes(32)).connect()).rejects.toMatchObject({ kind: 'rejected' });
+  expect(parseCertificate(await issue(bind(key), HOST)).names).toEqual([HOST]);
+  await bind(key).connect();
+  expect(await new KeyHolder({ ...defaults, key: defaults.accountKey }).findAccount()).toMatch(/^https:/);
+});
 
 test('issues certificates concurrently while the CA rejects nonces', async (context) => {
   const { client, pebble } = await setUp(context, { nonceRejectionPercent: 50, lifetimeSeconds: 600 });
@@ -86,7 +97,7 @@ test('reports why validation failed', async (context) => {
   for (const [host, reason] of Object.entries(reasons)) {
     const order = await client.createOrder(host);
     await expect(client.finalizeOrder(order, host, generateKey())).rejects.toMatchObject({ kind: 'failed' });
-    await client.requestValidation(order);
+    await client.requestValidation(order, 'http-01');
     expect((await waitForStatus(client, order, 'invalid')).error).toMatch(reason);
   }
 });
@@ -121,7 +132,7 @@ test('resumes an order in a new client, and updates the contact', async (context
   const { client, createClient, pebble } = await setUp(context);
   const order = await client.createOrder(HOST);
   const successor = createClient({ email: 'new@example.com' });
-  await successor.requestValidation(await successor.readOrder(order.url));
+  await successor.requestValidation(await successor.readOrder(order.url), 'http-01');
   await waitForStatus(successor, order, 'ready');
   await expect.poll(() => pebble.log.join('\n'), WAIT).toContain('POST /my-account/');
 });

@@ -33,6 +33,7 @@ export function inTurn(...responses: HttpResponse[]): Route {
 
 const signer: Signer = {
   signRequest: (header, payload) => Promise.resolve(JSON.stringify({ ...header, payload })),
+  signBinding: (header) => Promise.resolve(header),
   createCsr: (host) => Promise.resolve(host),
   computeCertificateId: (pem) => pem || undefined,
 };

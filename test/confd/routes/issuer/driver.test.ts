@@ -21,7 +21,15 @@ function startIssuer() {
     '/challenge': () => reply(challenge),
   });
   const replica = new CertificateReplica([], () => {});
-  const settings = { email: '', domains: [HOST], directory: CA, caFile: undefined, skipsCheck: true, limits: {} };
+  const settings = {
+    email: '',
+    domains: [HOST],
+    directory: CA,
+    caFile: undefined,
+    skipsCheck: true,
+    limits: {},
+    dnsDomains: [],
+  };
   let revision = 0;
   const issuer = new Issuer({ settings, replica, phase: 0, createSecrets: () => ({ id: `${revision}`, key: '' }) });
   const driver = new IssuerDriver(issuer, {

@@ -21,6 +21,17 @@ it.for<[string, (string | undefined)[], string | undefined, string | undefined]>
   expect(electIssuer({ members: toMembers(directories), votes: [], incumbent })?.node).toBe(node);
 });
 
+it('prefers a member with a DNS hook, unless a member of version 0.5.0 would disagree', () => {
+  const create = (...all: (string[] | undefined)[]) =>
+    toMembers(all.map(() => 'a')).map((member, at) => ({ ...member, ...(all[at] && { dnsDomains: all[at] }) }));
+  const elect = (members: ReturnType<typeof create>) => electIssuer({ members, votes: [], incumbent: 'a' })?.node;
+  expect(elect(create([], ['a.test'], ['a.test']))).toBe('lb1');
+  expect(elect(create([], []))).toBe('lb0');
+  expect(elect(create([], undefined, ['a.test']))).toBe('lb0');
+  expect(describeDisagreement(create([], undefined))).toBeUndefined();
+  expect(describeDisagreement(create([], ['a.test']))).toContain('with a DNS hook for a.test on lb1');
+});
+
 it('keeps the CA while a node that uses it is down, unless that CA is staging', () => {
   const elect = (incumbent: string, ...votes: string[]) =>
     electIssuer({ members: toMembers(['b']), votes: toMembers(votes), incumbent })?.node;
