@@ -12,8 +12,9 @@ export interface Bug {
   readonly checker: string;
 }
 
-const SHORT = { lifetimeMs: 5 * MINUTE_MS, hasLimits: false, flood: undefined } as const;
-const LIMITED = { lifetimeMs: 160 * HOUR_MS, hasLimits: true, faults: [], flood: undefined } as const;
+const SHORT = { lifetimeMs: 5 * MINUTE_MS, hasLimits: false, hasHook: false, flood: undefined } as const;
+const LIMITED = { lifetimeMs: 160 * HOUR_MS, hasLimits: true, hasHook: false, faults: [], flood: undefined } as const;
+const HOOKED = { ...SHORT, lifetimeMs: HOUR_MS, hasHook: true, faults: [] } as const;
 
 const inIssuer = (file: string, find: string, replace: string): Patch => ({
   file: `confd/routes/issuer/${file}`,
@@ -114,6 +115,33 @@ export const BUGS: readonly Bug[] = [
     patches: [inIssuer('admission', 'budget.claim(limits, state);', '')],
     plan: { ...LIMITED, skipsCheck: false, flood: { services: 6, isReachable: true } },
     checker: 'fairness',
+  },
+  {
+    name: 'validates-too-early',
+    patches: [inIssuer('txt-state', "? 'presented' :", "? 'visible' :")],
+    plan: HOOKED,
+    checker: 'dns',
+  },
+  {
+    name: 'shares-a-txt-name',
+    patches: [inIssuer('dns-challenges', 'other.holdsName && ', 'false && ')],
+    plan: HOOKED,
+    checker: 'dns',
+  },
+  {
+    name: 'overtakes-an-orphaned-hook',
+    patches: [
+      inIssuer('txt-state', 'ageMs >= HOOK_TIMEOUT_MS', 'true'),
+      inIssuer('txt-state', ' + HOOK_TIMEOUT_MS', ''),
+    ],
+    plan: { ...HOOKED, faults: ['kill', 'slowHook'] },
+    checker: 'dns',
+  },
+  {
+    name: 'forgets-a-failed-cleanup',
+    patches: [inIssuer('txt-state', '++this.#failedCleanups === CLEANUP_ATTEMPTS_MAX', 'true')],
+    plan: { ...HOOKED, faults: ['failHook', 'killHook'] },
+    checker: 'dns',
   },
   {
     name: 'trusts-the-store',

@@ -8,6 +8,7 @@ import type { Renderer } from './system/renderer.ts';
 import type { LinkFaults } from './system/store-link.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS, now, SECOND_MS } from './system/time.ts';
 import type { World } from './system/world.ts';
+import type { HookFault } from './system/zone.ts';
 
 export type Fault = (world: World) => Promise<void> | void;
 
@@ -63,6 +64,13 @@ async function impairRequests(world: World, fault: RequestFault): Promise<void> 
   world.gateway.rates[fault] = rate;
   await last(world, chooseDuration(world, BUSY_MS_MAX), `${fault} at a rate of ${rate}`);
   world.gateway.rates[fault] = 0;
+}
+
+async function impairHook(world: World, fault: HookFault): Promise<void> {
+  if (!world.context.profile.hasHook) return;
+  world.zone.fault = fault;
+  await last(world, chooseDuration(world, BUSY_MS_MAX), `the hook is ${fault}`);
+  world.zone.fault = undefined;
 }
 
 function rewind({ context }: World, text: string, change: () => void): void {
@@ -155,6 +163,10 @@ export const FAULTS = {
     world.context.events.emit('ordersLost');
     await Promise.all(world.renderers.map((renderer) => restart(world, renderer, false)));
   },
+
+  slowHook: (world) => impairHook(world, 'slow'),
+  failHook: (world) => impairHook(world, world.context.pick(['failing', 'idle'])),
+  killHook: (world) => impairHook(world, world.context.pick(['killed', 'hung'])),
 
   async redeploy(world) {
     const { context, routes } = world;

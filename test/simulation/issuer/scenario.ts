@@ -4,6 +4,7 @@ import { Notifier } from '../../../lib/async/notifier.ts';
 import { sleep } from '../../../lib/async/wait.ts';
 import type { Journal } from '../outages/journal.ts';
 import { currentProcess, nowMs } from '../outages/platform/scheduler.ts';
+import { checkCleanup, checkDns } from './checks/dns.ts';
 import { checkLimits } from './checks/limits.ts';
 import { checkLoad } from './checks/load.ts';
 import { checkNames } from './checks/names.ts';
@@ -14,6 +15,7 @@ import { checkWaste } from './checks/waste.ts';
 import { CHANGING_HOSTS, FAULTS, type FaultName } from './faults.ts';
 import { type Flood, flood } from './flood.ts';
 import { Context, type Profile } from './system/context.ts';
+import { STEADY_DNS_HOSTS } from './system/routes.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS, now, SECOND_MS } from './system/time.ts';
 import { World } from './system/world.ts';
 
@@ -22,7 +24,7 @@ export interface Plan extends Profile {
   readonly flood: Flood | undefined;
 }
 
-const STEADY_HOSTS = ['www.example.com', 'apps.example.net'];
+const STEADY_HOSTS = ['www.example.com', ...STEADY_DNS_HOSTS];
 const FORBIDDEN_HOSTS = ['*.example.com', 'badexample.com', 'example.com.evil.test', 'example.net', 'b.example.net'];
 const LIFETIMES_MS = [
   5 * MINUTE_MS,
@@ -46,6 +48,7 @@ export function choosePlan(prng: Prng): Plan {
     hasLimits,
     hasRenewalInfo: prng.int(4) > 0,
     skipsCheck: prng.int(3) === 0,
+    hasHook: prng.int(2) === 0,
     renderers: [1, 2, 2, 3][prng.int(4)]!,
     faults: (Object.keys(FAULTS) as FaultName[]).filter((name) => name === 'kill' || prng.int(10) < share),
     flood: isFlooded ? { services: [1, 1, 2, 6][prng.int(4)]!, isReachable: prng.int(2) === 0 } : undefined,
@@ -57,7 +60,7 @@ export async function run(plan: Plan, prng: Prng, journal: Journal, tally: Map<s
   const context = new Context(plan, prng, journal, tally);
   const world = new World(context);
   Date.now = () => now() + (world.findRenderer(currentProcess().host)?.clockErrorMs ?? 0);
-  for (const observe of [checkNames, checkLimits, checkRetryAfter, checkWaste, checkReplicas, checkLoad])
+  for (const observe of [checkNames, checkLimits, checkRetryAfter, checkWaste, checkReplicas, checkLoad, checkDns])
     observe(world);
   const progress = new ProgressCheck(world);
   for (const host of [...FORBIDDEN_HOSTS, ...STEADY_HOSTS, ...CHANGING_HOSTS]) world.routes.set(host, 'shop');
@@ -71,6 +74,7 @@ export async function run(plan: Plan, prng: Prng, journal: Journal, tally: Map<s
   await sleep(MINUTE_MS);
   await sleep(Math.max(progress.recoveredMs - now(), 0) + plan.lifetimeMs / 5);
   checkStore(world);
+  await checkCleanup(world);
   context.count('days', nowMs() / DAY_MS);
 }
 

@@ -1,6 +1,6 @@
 /** Only routed hosts within the domains are ordered, and none that has an imported certificate that is not due. */
 import { check } from '../../cluster/violation.ts';
-import { isInDomains } from '../system/routes.ts';
+import { isOrderable } from '../system/routes.ts';
 import { DAY_MS, now, SECOND_MS } from '../system/time.ts';
 import type { World } from '../system/world.ts';
 
@@ -15,7 +15,7 @@ export function checkNames(world: World): void {
   events.on('kept', (node, path) => keptMs.set(`${node} ${path}`, now()));
   events.on('request', ({ resource, host = '', term: { node } }) => {
     if (resource !== 'new-order') return;
-    check(isInDomains(host), 'names', () => `${node} has ordered ${host}`);
+    check(isOrderable(host, world.context.profile), 'names', () => `${node} has ordered ${host}`);
     const isRouted = world.routes.all.has(host) || now() < (removedMs.get(host) ?? 0) + CALL_MS;
     check(isRouted, 'names', () => `${node} has ordered ${host}, which has no route`);
     for (const { names, validFromMs, validToMs } of world.findRenderer(node)!.listImported(host)) {

@@ -2,11 +2,12 @@
  * Once the faults have paused for long enough, every reachable host has a valid certificate on every renderer. Without
  * faults, an honest service's new host gets one promptly, whatever hostile services do.
  */
+import { HOOK_TIMEOUT_MS } from '../../../../lib/acme/dns-challenge.ts';
 import { check } from '../../cluster/violation.ts';
 import { readSerial } from '../system/certificates.ts';
 import type { Profile } from '../system/context.ts';
 import type { Renderer } from '../system/renderer.ts';
-import { isInDomains, type Route } from '../system/routes.ts';
+import { isOrderable, listNames, type Route, usesDns } from '../system/routes.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS, now, SECOND_MS } from '../system/time.ts';
 import type { World } from '../system/world.ts';
 
@@ -19,9 +20,12 @@ const PROMPT_MS = 2 * MINUTE_MS;
 /** Until the CA has issued a certificate, the issuer's delays suit a long lifetime. */
 const FIRST_MS = 7 * MINUTE_MS;
 
-/** "Long enough": an election, a call that times out, the longest backoff, and the wait for a token. */
-export const measureRecovery = ({ lifetimeMs, hasLimits }: Profile): number =>
-  70 * SECOND_MS + Math.min(lifetimeMs / 15, DAY_MS + HOUR_MS) + (hasLimits ? NAME_TOKEN_MS : 0);
+/** "Long enough": an election, a call that times out, hooks that time out, the longest backoff, and the wait for a token. */
+export const measureRecovery = ({ lifetimeMs, hasLimits, hasHook }: Profile): number =>
+  70 * SECOND_MS +
+  (hasHook ? 2 * HOOK_TIMEOUT_MS : 0) +
+  Math.min(lifetimeMs / 15, DAY_MS + HOUR_MS) +
+  (hasLimits ? NAME_TOKEN_MS : 0);
 
 export class ProgressCheck {
   readonly #world: World;
@@ -86,7 +90,7 @@ export class ProgressCheck {
     if (now() < this.recoveredMs) return;
     context.count('days checked for progress', context.profile.lifetimeMs / 200 / DAY_MS);
     for (const [host, route] of routes.all) {
-      if (!route.isReachable || !isInDomains(host)) continue;
+      if (!(route.isReachable || usesDns(host, context.profile)) || !isOrderable(host, context.profile)) continue;
       for (const renderer of renderers) {
         const isLate = now() > this.#findDeadline(renderer, host, route);
         check(!isLate, 'renewal', () => `${renderer.node} lacks a current certificate for ${host}`);
@@ -97,7 +101,8 @@ export class ProgressCheck {
   #findDeadline(renderer: Renderer, host: string, { isHostile, sinceMs }: Route): number {
     const { authority, context, routes } = this.#world;
     const { hasLimits, hasRenewalInfo } = context.profile;
-    const issued = authority.issued.get(readSerial(renderer.findCertificate(`acme/${host}`)?.pem ?? ''));
+    const serials = listNames(host).map((name) => readSerial(renderer.findCertificate(`acme/${name}`)?.pem ?? '0'));
+    const issued = authority.issued.get(Math.max(...serials));
     const importedMs = Math.max(0, ...renderer.listImported(host).map(({ validToMs }) => validToMs));
     const earliestMs = Math.max(sinceMs + this.#recoveryMs, importedMs);
     if (issued === undefined) {

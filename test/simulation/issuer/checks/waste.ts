@@ -8,6 +8,7 @@ import { check } from '../../cluster/violation.ts';
 import type { Term } from '../system/context.ts';
 import { DAY_MS, now, SECOND_MS } from '../system/time.ts';
 import type { World } from '../system/world.ts';
+import { toChallengeName } from '../system/zone.ts';
 
 /** An order survives this many failed requests. */
 const FAULTS_MAX = 5;
@@ -77,6 +78,10 @@ export function checkWaste(world: World): void {
     if (order === undefined) return;
     order.faults++;
     if (resource === 'new-order' && order.acceptedMs === now()) order.excuse = 'a lost response';
+  });
+  context.events.on('hookFailed', (verb, { name }) => {
+    for (const [host, order] of pending)
+      if (verb === 'present' && toChallengeName(host) === name) order.excuse = 'a failed hook';
   });
   context.events.on('validationFailed', (host) => pending.delete(host));
   context.events.on('committed', ({ path }) => isPathOf(path, 'acme') && pending.delete(getRecordName(path)));

@@ -7,6 +7,7 @@ import { formatChain, type Issued } from './certificates.ts';
 import type { Context, Request } from './context.ts';
 import { RateLimit } from './rate-limit.ts';
 import { DAY_MS, HOUR_MS, now, SECOND_MS } from './time.ts';
+import { toChallengeName, type Zone } from './zone.ts';
 
 const ORDER_MS = 7 * DAY_MS;
 const AUTHORIZATION_MS = 30 * DAY_MS;
@@ -72,6 +73,7 @@ export class Authority {
   readonly origin: string;
   readonly issued = new Map<number, Issued>();
   readonly #context: Context;
+  readonly #zone: Zone;
   readonly #isReachable: (host: string) => boolean;
   readonly #nonces = new Set<string>();
   readonly #lastIssuedMs = new Map<string, number>();
@@ -83,9 +85,10 @@ export class Authority {
   };
   #account: Account | undefined;
 
-  constructor(context: Context, isReachable: (host: string) => boolean) {
+  constructor(context: Context, zone: Zone, isReachable: (host: string) => boolean) {
     this.origin = `https://ca${context.createId()}.test`;
     this.#context = context;
+    this.#zone = zone;
     this.#isReachable = isReachable;
   }
 
@@ -136,7 +139,9 @@ export class Authority {
     if (resource === 'certificate' && account.serials.has(id)) return reply(formatChain(id));
     const authorization = account.authorizations.get(id);
     if (authorization !== undefined && now() < authorization.expiresMs)
-      return resource === 'challenge' ? this.#validate(authorization) : this.#describeAuthorization(authorization);
+      return resource.endsWith('-01')
+        ? this.#validate(authorization, request)
+        : this.#describeAuthorization(authorization);
     const order = account.orders.get(id);
     if (order === undefined || now() >= order.expiresMs) return problem(404, 'malformed');
     return resource === 'finalize' ? this.#finalize(account, order, payload!.csr!) : this.#describeOrder(order);
@@ -191,18 +196,21 @@ export class Authority {
     return now() < (this.#lastIssuedMs.get(host) ?? 0) + RENEWAL_MS;
   }
 
-  #validate(authorization: Authorization): HttpResponse {
-    const { host, status } = authorization;
+  #validate(authorization: Authorization, { resource: type, term }: Request): HttpResponse {
+    const { id, host, status } = authorization;
     if (status === 'validating') return problem(409, 'conflict');
-    if (status !== 'pending') return reply({ type: 'http-01', status });
+    if (status !== 'pending') return reply({ type, status });
     authorization.status = 'validating';
     this.#context.schedule(this.#context.between(100, 4 * SECOND_MS), () => {
-      authorization.status = this.#isReachable(host) ? 'valid' : 'invalid';
+      const txt = { name: toChallengeName(host), value: `t${id}` };
+      const isProven = type === 'dns-01' ? this.#zone.isVisible(txt) : this.#isReachable(host);
+      authorization.status = isProven ? 'valid' : 'invalid';
       if (authorization.status === 'valid') return;
       this.#limits.failures.spend(host);
       this.#context.events.emit('validationFailed', host);
+      if (type === 'dns-01') this.#context.events.emit('dnsValidationFailed', host, term);
     });
-    return reply({ type: 'http-01', status });
+    return reply({ type, status });
   }
 
   #finalize(account: Account, order: Order, key: string): HttpResponse {
@@ -258,8 +266,10 @@ export class Authority {
   #describeAuthorization(authorization: Authorization): HttpResponse {
     const status = authorization.status === 'validating' ? 'pending' : authorization.status;
     const error = status === 'invalid' ? { detail: 'connection refused' } : undefined;
-    const challenge = { type: 'http-01', url: this.#toUrl('challenge', authorization.id), status, error };
-    return reply({ status, challenges: [challenge] });
+    const { id, host } = authorization;
+    const types = host.startsWith('*') ? ['dns-01'] : ['http-01', 'dns-01'];
+    const challenges = types.map((type) => ({ type, url: this.#toUrl(type, id), token: `t${id}`, status, error }));
+    return reply({ status, challenges });
   }
 
   #toUrl(resource: string, id: number): string {

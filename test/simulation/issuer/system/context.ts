@@ -1,6 +1,7 @@
 /** What all parts of a run share: its settings, its randomness, and the events that the checks observe. */
 import { EventEmitter } from 'node:events';
 import type { Prng } from '../../../../core/util/prng.ts';
+import type { HookVerb, TxtRecord } from '../../../../lib/acme/dns-challenge.ts';
 import type { RecordPath } from '../../../../model/certificates/record-keys.ts';
 import type { GroupRecord } from '../../../../model/certificates/records.ts';
 import type { Journal } from '../../outages/journal.ts';
@@ -13,6 +14,8 @@ export interface Profile {
   readonly hasLimits: boolean;
   readonly hasRenewalInfo: boolean;
   readonly skipsCheck: boolean;
+  /** Whether the hosts in `DNS_DOMAINS` use DNS challenges. */
+  readonly hasHook: boolean;
   readonly renderers: number;
 }
 
@@ -41,6 +44,10 @@ export interface Events {
   orderAccepted: [Request, host: string];
   limitExceeded: [limit: string, host: string];
   validationFailed: [host: string];
+  /** `term` has asked for the validation. */
+  dnsValidationFailed: [host: string, term: Term];
+  hookStarted: [Term, HookVerb, TxtRecord, durationMs: number];
+  hookFailed: [HookVerb, TxtRecord];
   /** The CA has forgotten its orders, or has been replaced. */
   ordersLost: [];
   commitRequested: [];

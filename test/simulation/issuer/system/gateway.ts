@@ -10,6 +10,7 @@ import { DAY_MS, now, SECOND_MS } from './time.ts';
 export const SIGNER: Signer = {
   signRequest: (header, payload) =>
     Promise.resolve(`{"payload":${payload || 'null'},${JSON.stringify(header).slice(1)}`),
+  signBinding: (header) => Promise.resolve(header),
   createCsr: (_host, key) => Promise.resolve(key),
   computeCertificateId: (pem) => String(readSerial(pem)),
 };

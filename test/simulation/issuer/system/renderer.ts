@@ -14,16 +14,18 @@ import type { Authority } from './authority.ts';
 import { parseCertificate } from './certificates.ts';
 import type { Context, Term } from './context.ts';
 import { type Gateway, SIGNER } from './gateway.ts';
-import { DOMAINS, listNames, type Routes } from './routes.ts';
+import { DNS_DOMAINS, DOMAINS, listNames, type Routes } from './routes.ts';
 import type { Store } from './store.ts';
 import { type LinkFaults, StoreLink } from './store-link.ts';
 import { now, SECOND_MS } from './time.ts';
+import type { Zone } from './zone.ts';
 
 export interface Surroundings {
   readonly context: Context;
   readonly store: Store;
   readonly gateway: Gateway;
   readonly routes: Routes;
+  readonly zone: Zone;
   readonly authority: Authority;
   listUnready(): readonly string[];
   /** Called when the outcome of the election may have changed. */
@@ -144,17 +146,19 @@ export class Renderer {
   #beginTerm(): void {
     const { context, gateway, authority } = this.#world;
     const { replica, link } = this.#run!;
-    const { hasLimits, skipsCheck } = context.profile;
+    const { hasLimits, skipsCheck, hasHook } = context.profile;
     const term = { node: this.node, endMs: Number.POSITIVE_INFINITY, hasConnected: false };
     const stop = new AbortController();
     const account = { directory: authority.directory, email: 'ops@example.com' };
     const limits = hasLimits ? LETS_ENCRYPT_LIMITS : {};
-    const settings = { ...account, domains: DOMAINS, caFile: undefined, skipsCheck, limits };
+    const dnsDomains = hasHook ? DNS_DOMAINS : [];
+    const settings = { ...account, domains: DOMAINS, dnsDomains, caFile: undefined, skipsCheck, limits };
     const createSecrets = () => ({ id: `v${context.createId()}`, key: `key${context.createId()}` });
     const options = { ...account, accountKey: '', userAgent: 'simulation', signal: stop.signal };
     const write = (fields: object, message: string) => context.note(this.node, `${message} ${JSON.stringify(fields)}`);
     const driver = new IssuerDriver(new Issuer({ settings, replica, phase: 0.3, createSecrets }), {
       authority: new AcmeClient(options, { transport: gateway.connect(authority, term), signer: SIGNER }),
+      dns: this.#world.zone.connect(term),
       log: { debug() {}, info: write, warn: write, error: write },
       readHosts: () => {
         context.report('round', term);

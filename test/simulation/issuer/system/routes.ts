@@ -1,8 +1,11 @@
 /** The routed hosts, and whether the Internet reaches them. */
-import type { Context } from './context.ts';
+import type { Context, Profile } from './context.ts';
 import { now } from './time.ts';
 
 export const DOMAINS = ['example.com', 'apps.example.net'];
+export const DNS_DOMAINS = ['apps.example.net'];
+/** These share the name of their TXT records. */
+export const STEADY_DNS_HOSTS = ['apps.example.net', '*.apps.example.net'];
 
 export interface Route {
   readonly service: string;
@@ -12,8 +15,13 @@ export interface Route {
   readonly sinceMs: number;
 }
 
-export const isInDomains = (host: string): boolean =>
-  !host.includes('*') && DOMAINS.some((domain) => `.${host}`.endsWith(`.${domain}`));
+const isIn = (host: string, domains: readonly string[]): boolean =>
+  domains.some((domain) => `.${host}`.endsWith(`.${domain}`));
+
+export const usesDns = (host: string, { hasHook }: Profile): boolean => hasHook && isIn(host, DNS_DOMAINS);
+
+export const isOrderable = (host: string, profile: Profile): boolean =>
+  usesDns(host, profile) || (!host.includes('*') && isIn(host, DOMAINS));
 
 /** The names of the certificates that are valid for the host. */
 export const listNames = (host: string): string[] => [host, host.replace(/^[^.]+/, '*')];

@@ -6,6 +6,7 @@ import { Renderer, type Surroundings } from './renderer.ts';
 import { Routes } from './routes.ts';
 import { Store } from './store.ts';
 import { now, SECOND_MS } from './time.ts';
+import { Zone } from './zone.ts';
 
 /** As in `IssuerCandidate`. */
 const LEASE_MS = 10 * SECOND_MS;
@@ -16,6 +17,7 @@ export class World implements Surroundings {
   readonly store: Store;
   readonly gateway: Gateway;
   readonly routes: Routes;
+  readonly zone: Zone;
   readonly renderers: readonly Renderer[];
   /** These renderers believe that they are elected, whatever the others think. */
   readonly usurpers = new Set<Renderer>();
@@ -30,12 +32,13 @@ export class World implements Surroundings {
     this.routes = new Routes(context, () => {
       for (const renderer of this.renderers) renderer.updateHosts();
     });
+    this.zone = new Zone(context);
     this.authority = this.createAuthority();
     this.renderers = Array.from({ length: context.profile.renderers }, (_, index) => new Renderer(`lb${index}`, this));
   }
 
   createAuthority(): Authority {
-    return new Authority(this.context, (host) => this.routes.isReachable(host));
+    return new Authority(this.context, this.zone, (host) => this.routes.isReachable(host));
   }
 
   findRenderer(node: string): Renderer | undefined {
