@@ -58,6 +58,8 @@ const OPTIONAL_PEERS = {
   'haproxy-oldest': '.ci/install-proxies DIR, and add DIR/programs/bin to PATH',
   'haproxy-newest': '.ci/install-proxies DIR, and add DIR/programs/bin to PATH',
   'consul-template': 'go install github.com/hashicorp/consul-template@v0.41.1, and add $(go env GOPATH)/bin to PATH',
+  'pebble-challtestsrv':
+    'go install github.com/letsencrypt/pebble/v2/cmd/pebble-challtestsrv@v2.10.3, and add $(go env GOPATH)/bin to PATH',
   pebble: 'go install github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3, and add $(go env GOPATH)/bin to PATH',
   'consul.js': 'npm install --prefix DIR consul@2, and set NODE_PATH=DIR/node_modules',
 } as const;
