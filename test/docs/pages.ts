@@ -85,6 +85,11 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
     reason: 'test/packaging/https-proxies.test.ts runs init with a private CA',
   },
   {
+    page: 'docs/https.md',
+    startsWith: 'roster init renderer --acme-dns-hook',
+    reason: 'test/cli/init/https.test.ts runs init, and test/e2e/routes/acme-dns.test.ts a hook',
+  },
+  {
     page: 'docs/import-certificates.md',
     startsWith: 'cp examples/certbot',
     reason: 'test/e2e/routes/certbot.test.ts runs Certbot',
