@@ -43,6 +43,9 @@ export class Attempt {
   record({ kind }: OrderCall, result: ActionResult, nowMs: number, timing: IssuerTiming): void {
     const { error, progress } = result;
     const retryAfterMs = (error ?? result).retryAfterMs ?? 0;
+    // The time that the validation took must not cost a certificate that the CA is already issuing.
+    if (kind === 'finalize' && progress?.kind === 'polled' && progress.order.status === 'processing')
+      this.#waitedMs = 0;
     const hasTimedOut = this.#waitedMs >= timing.orderMs;
     this.#progress = progress;
     if (error !== undefined) {
