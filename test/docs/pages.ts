@@ -89,6 +89,7 @@ export const SKIPPED_BLOCKS: readonly { page: string; startsWith: string; reason
     startsWith: 'roster init renderer --acme-dns-hook',
     reason: 'test/cli/init/https.test.ts runs init, and test/e2e/routes/acme-dns.test.ts a hook',
   },
+  { page: 'docs/https.md', startsWith: '#!/bin/sh', reason: "it needs the user's name server" },
   {
     page: 'docs/import-certificates.md',
     startsWith: 'cp examples/certbot',
