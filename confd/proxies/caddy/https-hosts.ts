@@ -11,8 +11,8 @@ import type { RoutedSite } from '../../templates/sources/routes.ts';
 export const LOCAL_HOST = '[.](localhost|local|home[.]arpa)$';
 
 /**
- * Matches the hosts that Caddy must not order, such as those under `.test`. Once `domains` are set, Roster orders the hosts in them, and nobody may order
- * the others. Caddy keeps the hosts that it already has in `dest`, which would otherwise lose HTTPS.
+ * Matches the hosts that Caddy must not order, such as those under `.test`. Once `domains` are set, Roster orders the hosts in
+ * them, and nobody may order the others. Caddy keeps the hosts that it already has in `dest`, which would otherwise lose HTTPS.
  */
 export function matchReservedHosts(domains: readonly string[], dest: string): (host: string) => boolean {
   let current: ReadonlySet<string> | undefined;

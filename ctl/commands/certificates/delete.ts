@@ -57,7 +57,7 @@ async function deleteHost(records: GroupRecords, host: string): Promise<Result> 
     return [`Deleted the ${source} certificate for ${host}.`, ...loss];
   });
   if (orderCleared) lines.push(`Cleared the order and backoff of ${host}.`);
-  const condition = host.startsWith('*') ? 'has an --acme-dns-hook' : 'under an --acme-domain';
+  const condition = host.startsWith('*') ? 'its domain has an --acme-dns-hook' : 'under an --acme-domain';
   lines.push(`If the host is routed and ${condition}, the issuer orders a new one.`);
   return { json: { host, deleted, orderCleared }, lines };
 }

@@ -182,6 +182,9 @@ export class Deployment {
   async #rollBack(cause: unknown): Promise<never> {
     const context = this.#context.withSignal(new AbortController().signal);
     const compose = new ComposeService(context, this.#name);
+    const isInterrupted = this.#context.io.signal.aborted;
+    // rosterctl exits a few seconds after a signal, which may cut the rollback short.
+    if (isInterrupted) context.warn('Interrupted. If any new containers remain, run the command again.');
     const added = await this.#listNew(compose);
     const isSafe = await this.#withdrawNew(context, added).catch(async (error: unknown) => {
       if (!(error instanceof CommandError || error instanceof RosterError)) throw error;
@@ -191,8 +194,7 @@ export class Deployment {
       return this.#old.length === 0 || running.some(({ id }) => this.#old.some((old) => old.id === id));
     });
     await this.#analyses.close();
-    if (this.#context.io.signal.aborted) context.warn('Interrupted.');
-    else await this.#showLogs(compose, added);
+    if (!isInterrupted) await this.#showLogs(compose, added);
     const isHanging = cause instanceof RejectionError && cause.verdict.reason === 'hanging';
     if (!isSafe) context.warn('Kept the new containers, because no others are serving.');
     else if (added.length > 0) {

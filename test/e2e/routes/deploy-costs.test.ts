@@ -132,16 +132,15 @@ describe.skipIf(!canRun)('rosterctl deploy', { timeout: 400_000 }, () => {
     expect(lost).toBeLessThanOrEqual(rig.failures - lost);
   });
 
-  it('keeps the new containers if it is interrupted after the store and the old ones have died', async () => {
+  it('keeps the new containers if it fails after the store and the old ones have died', async () => {
     const { project, rig } = await startService();
     await rig.load(20);
     await project.define('new', describeContainer('new'));
-    const running = project.startDeploy(['--command-timeout=3s', '--dial-timeout=3s']);
-    await waitForStep(running.child, 'Analyzing');
+    const running = project.startDeploy(['--timeout=10s', '--command-timeout=3s', '--dial-timeout=3s']);
+    await waitForStep(running.child, 'Starting 3');
     await haproxy.stopStore();
     try {
       await project.kill('old');
-      running.child.kill('SIGTERM');
       await expect(running).rejects.toThrow('Kept the new containers');
     } finally {
       await haproxy.startStore();

@@ -64,7 +64,17 @@ class Reader {
   put(
     prefix: string,
     id: string,
-    { name = 'web', tags = [], zone, weight, port = derivePort(id), lease = id, state, isReset, routes }: InstanceOptions = {},
+    {
+      name = 'web',
+      tags = [],
+      zone,
+      weight,
+      port = derivePort(id),
+      lease = id,
+      state,
+      isReset,
+      routes,
+    }: InstanceOptions = {},
   ) {
     const value =
       prefix === '/catalog/'
@@ -589,4 +599,13 @@ it('saves a revision that covers the changes made during the save', () => {
   }
   expect(revision).toBeGreaterThan(1);
   expect(JSON.parse(text).revision).toBe(revision - 1);
+});
+
+it('holds an instance that has only TCP routes without probing it', () => {
+  const reader = new Reader().register('a', { routes: ['tcp:3306'] }).register('b', { routes: ['tcp:22', 'b.test'] });
+  expect(reader.expire('ab').list()).toBe('a* b*');
+  const probed = [...reader.state.listsWithHolds].flatMap((list) =>
+    [...list.held].filter((each) => list.needsProbe(each)),
+  );
+  expect(probed.map(({ instance }) => instance.id)).toEqual(['b']);
 });
