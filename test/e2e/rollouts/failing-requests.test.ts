@@ -151,7 +151,9 @@ it('halts a release that answers 500 after at most 20 requests', SOAK_ONLY, asyn
   await Promise.all([fleet.waitUntilSettled(), fleet.waitForReports()]);
   const stops = ports.map((port) => startTraffic('127.0.0.1', port, { site: SITE, perSecond: 50 }));
   const stopTraffic = async () => (await Promise.all(stops.map((stop) => stop()))).flat();
-  context.onTestFinished(async () => void (await stopTraffic()));
+  context.onTestFinished(async () => {
+    await stopTraffic();
+  });
   await waitUntil(async () => expect(await fleet.ctlOk('route list --traffic')).toMatch(/ 3\/3 +\d{2,3} /));
 
   expect((await fleet.publish('bad', '--wait')).code).toBe(1);

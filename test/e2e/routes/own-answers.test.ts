@@ -9,7 +9,7 @@ import { DEBIAN_BUILDS, isBefore, selectBuilds } from './builds.ts';
 
 /** Special in a proxy's configuration, or in a template. */
 const AWKWARD =
-  '<script>function(){$("a")} `\\" \\n ${host} $uri {env.HOME} {$HOME} %[src] {{.}} <% x %> #</script> é 😀\n';
+  '<script>function(){$("a")} `\\" \\n {$host} $uri. {env.HOME} {$HOME} %[src] {{.}} <% x %> #</script> é 😀\n';
 
 describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, build) => {
   const balancer = new Balancer(build.proxy, build.program);

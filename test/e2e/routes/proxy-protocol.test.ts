@@ -49,7 +49,9 @@ describe.each(builds)('%s', (peer, { proxy, program }) => {
       forward(plain, balancer.httpPort, 'send-proxy') + forward(secure, balancer.httpsPort, 'send-proxy-v2');
     await writeFile(config, `defaults\n mode tcp\n${timeouts}${ports}`);
     const front = spawn(haproxy, ['-db', '-f', config], { stdio: 'ignore' });
-    context.onTestFinished(async () => void (front.kill() && (await once(front, 'exit'))));
+    context.onTestFinished(async () => {
+      if (front.kill()) await once(front, 'exit');
+    });
 
     const fetch = (localAddress: string, options = {}) =>
       balancer.fetch('admin.localhost', '/', {

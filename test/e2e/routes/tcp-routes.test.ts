@@ -17,12 +17,15 @@ const AS_USER = process.getuid?.() === 0 ? ['unshare', '--map-user=65534', '--ma
 
 /** Answers each message with its name. `connections` counts all that it has accepted. */
 async function listen(name: string): Promise<{ port: number; connections: number }> {
+  const sockets: Socket[] = [];
   const server = createServer((socket) => {
     result.connections++;
-    onClose.push(socket.on('error', () => {}).on('data', () => socket.write(name)));
+    sockets.push(socket.on('error', () => {}).on('data', () => socket.write(name)));
   }).listen(0, '127.0.0.1');
-  const onClose: Socket[] = [];
-  onTestFinished(() => void [server.close(), onClose.map((socket) => socket.destroy())]);
+  onTestFinished(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
   await once(server, 'listening');
   const result = { port: (server.address() as AddressInfo).port, connections: 0 };
   return result;
