@@ -5,12 +5,11 @@ import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { HTTPS_FLAGS, readHttpsSettings } from '../../confd/proxies/https-flags.ts';
 import { LETS_ENCRYPT_STAGING } from '../../confd/routes/certificates/settings.ts';
 import { checkHook } from '../../lib/acme/dns-hook.ts';
-import { readMacKey } from '../../lib/acme/external-account.ts';
+import { checkMacKey } from '../../lib/acme/external-account.ts';
 import { type Environment, toEnvVarName } from '../../lib/flags/environment.ts';
 import { type FlagTable, mergeLayers, type ParsedFlags, readEnvironmentLayer } from '../../lib/flags/table.ts';
 import { literal } from '../../lib/flags/values.ts';
 import { parseToml } from '../../lib/formats/toml.ts';
-import { toErrorMessage } from '../../lib/log/log.ts';
 import { checkPem } from '../../lib/tls/pem.ts';
 import { readAndParseFile, setupError } from '../../server/programs/setup/files.ts';
 import type { serviceFlags } from '../../server/programs/setup/services.ts';
@@ -58,7 +57,8 @@ export async function planHttps(file: SettingsFile, confDir: string, flags: Flag
   const { acme, needsStore } = readHttpsSettings({ ...merged.values, 'secret-key-file': keyFile }, merged.given);
   if (needsStore || values['secret-key-file'] !== '') await checkKeyFile(keyFile, needsStore);
   if (values['acme-ca-file'] !== '') readAndParseFile(values['acme-ca-file'], (ca) => checkPem({ ca }));
-  if (values['acme-eab-key-file'] !== '') checkMacKey(values['acme-eab-key-file']);
+  const keyProblem = values['acme-eab-key-file'] && checkMacKey(values['acme-eab-key-file']);
+  if (keyProblem) throw setupError(`--acme-eab-key-file: ${keyProblem}`);
   if (values['acme-dns-hook'] !== '')
     changes.CONFD_ACME_DNS_HOOK = locateHook(values['acme-dns-hook'], values.output === '');
 
@@ -123,14 +123,6 @@ function locateHook(source: string, isPackaged: boolean): string {
   if (isPackaged && !isVisible(path))
     throw setupError(`--acme-dns-hook: the service cannot see ${path}; move it to a directory such as /usr/local/bin`);
   return path;
-}
-
-function checkMacKey(path: string): void {
-  try {
-    readMacKey(path);
-  } catch (error) {
-    throw setupError(`--acme-eab-key-file: ${toErrorMessage(error)}`);
-  }
 }
 
 async function checkKeyFile(path: string, encrypts: boolean): Promise<void> {

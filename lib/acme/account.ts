@@ -27,12 +27,14 @@ export async function openSession(
   // Unescaped, these characters would start header fields, a second address, a fragment or an escape.
   const contact = [`mailto:${email.replace(/[?,#%]/g, encodeURIComponent)}`];
   const url = directory.newAccount;
+  // An existing account needs no binding, so a key that cannot be read matters only if the CA asks for it.
+  const key = await Promise.try(() => externalAccount?.readKey()).catch(() => undefined);
   const externalAccountBinding =
-    externalAccount && (await signer.signBinding({ url, kid: externalAccount.keyId }, externalAccount.readKey()));
+    externalAccount && key && (await signer.signBinding({ url, kid: externalAccount.keyId }, key));
   const reply = await channel
     .post(directory, { url, payload: { termsOfServiceAgreed: true, contact, externalAccountBinding } }, signal)
     .catch((error: unknown) => {
-      throw externalAccount === undefined ? explainRejection(error, directory) : error;
+      throw explainRejection(error, directory, externalAccount !== undefined);
     });
   const session = { ...directory, accountUrl: parseLocation(reply, url, 'account') };
   const stored = parseAccount(reply.body);
@@ -44,11 +46,11 @@ export async function openSession(
 }
 
 /** The directory's flag alone is no reason to give up, because the key may already have an account. */
-function explainRejection(error: unknown, { requiresExternalAccount }: AcmeDirectory): unknown {
+function explainRejection(error: unknown, { requiresExternalAccount }: AcmeDirectory, isConfigured: boolean): unknown {
   if (!(error instanceof ProblemError) || error.kind !== 'rejected') return error;
   if (!requiresExternalAccount && !isProblem(error, 'externalAccountRequired')) return error;
   return new AcmeError(
     'rejected',
-    `the CA requires external account binding; set --acme-eab-kid and --acme-eab-key-file (${error.message})`,
+    `the CA requires external account binding; ${isConfigured ? 'check' : 'set'} --acme-eab-kid and --acme-eab-key-file (${error.message})`,
   );
 }

@@ -25,6 +25,8 @@ export async function runHook(
 ): Promise<string | undefined> {
   const command = [path, verb, `${name}.`, value];
   const env = Object.fromEntries(Object.entries(process.env).filter(([variable]) => !OWN_VARIABLE.test(variable)));
-  const { ok, outcome } = await runCommand(command, HOOK_TIMEOUT_MS, signal, { env });
-  return ok ? undefined : `the DNS hook failed (${outcome}); to see its output, run ${formatCommand(command)}`;
+  const { ok, outcome } = await runCommand(command, HOOK_TIMEOUT_MS, signal, { env, diesWithParent: true });
+  if (ok) return undefined;
+  const undo = verb === 'present' ? ', and then the same with cleanup' : '';
+  return `the DNS hook failed (${outcome}); to see its output, run ${formatCommand(command)}${undo}`;
 }

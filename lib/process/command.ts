@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { withTimeout } from '../async/wait.ts';
+import { attachLifeline } from './lifeline.ts';
 import { type Command, describeExit, type Exit, ProcessGroup } from './process-group.ts';
 
 export { type Command, formatCommand } from './process-group.ts';
@@ -31,6 +32,8 @@ export interface CommandOptions {
   readonly env?: NodeJS.ProcessEnv;
   /** Also waits for background processes that hold the command's output open. They then count toward the timeout. */
   readonly waitForOutput?: boolean;
+  /** Kills the command if this process dies, because nothing would enforce the timeout. */
+  readonly diesWithParent?: boolean;
 }
 
 /** Keeps reading after the command has exited, because a daemon may have inherited the pipes. */
@@ -61,10 +64,11 @@ export async function runCommand(
   command: Command,
   timeoutMs: number,
   signal?: AbortSignal,
-  { killGraceMs = KILL_GRACE_MS, waitForOutput = false, env }: CommandOptions = {},
+  { killGraceMs = KILL_GRACE_MS, waitForOutput = false, diesWithParent = false, env }: CommandOptions = {},
 ): Promise<CommandResult> {
   if (signal?.aborted) return { ok: false, outcome: 'the command was canceled before it started', output: '' };
   const group = new ProcessGroup(command, { stdio: ['ignore', 'pipe', 'pipe'], env });
+  if (diesWithParent && group.pid !== undefined) void group.exited.then(attachLifeline(group.pid));
   const readOutput = collectOutput(group.output);
   const ended = waitForOutput && group.pid !== undefined ? waitForClose(group) : group.exited;
   const exit = await withTimeout(ended, timeoutMs, signal);

@@ -162,7 +162,8 @@ export class CertificateMonitor {
     }
     if (provider === 'caddy' && probeFailure === undefined) return undefined;
     const remedy = 'import one with rosterctl certificate import, or set --mute-certificate-alerts';
-    if (isWildcard(host)) return { reason: `a wildcard needs --acme-dns-hook for its domain; otherwise, ${remedy}` };
+    if (isWildcard(host))
+      return { reason: `a wildcard needs --acme-domain and --acme-dns-hook for its domain; otherwise, ${remedy}` };
     if (provider === 'caddy') return { reason: `Caddy does not serve one (${probeFailure}); see its log` };
     return { reason: this.#deps.settings.acme ? `the host is not in an --acme-domain; ${remedy}` : remedy };
   }

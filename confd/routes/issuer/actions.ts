@@ -29,6 +29,8 @@ export interface DnsCall {
   readonly host?: undefined;
   readonly challengeId: string;
   readonly txt: TxtRecord;
+  /** Set for a cleanup that is not repeated if it fails. */
+  readonly isLast: boolean;
 }
 
 export interface Save {

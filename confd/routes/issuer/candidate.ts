@@ -7,6 +7,7 @@ import type { EtcdClient } from '../../../client/kv/api.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
 import { isTransient } from '../../../core/errors.ts';
 import { checkHook } from '../../../lib/acme/dns-hook.ts';
+import { checkMacKey } from '../../../lib/acme/external-account.ts';
 import { ScheduledTask } from '../../../lib/async/scheduled-task.ts';
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { type Logger, toErrorMessage } from '../../../lib/log/log.ts';
@@ -61,6 +62,7 @@ export class IssuerCandidate {
   #term: Term | undefined;
   #error: string | undefined;
   #hookProblem: string | undefined;
+  #keyProblem: string | undefined;
   /** On the `performance.now()` clock. */
   #handover: { readonly problem: string | undefined; readonly untilMs: number } | undefined;
 
@@ -82,7 +84,15 @@ export class IssuerCandidate {
     const error = this.#error ?? this.#term?.driver.issuer.problem ?? this.#findHandoverProblem();
     const failure = settings && error && `cannot order certificates from ${settings.directory}: ${error}`;
     const hookProblem = this.#hookProblem && `--acme-dns-hook: ${this.#hookProblem}`;
-    return [failure || [], hookProblem ?? [], describeDisagreement(this.#members) ?? []].flat();
+    const keyProblem = this.#keyProblem && `--acme-eab-key-file: ${this.#keyProblem}`;
+    const leftovers = this.#term?.driver.issuer.leftovers ?? [];
+    return [
+      failure || [],
+      hookProblem ?? [],
+      keyProblem ?? [],
+      leftovers,
+      describeDisagreement(this.#members) ?? [],
+    ].flat();
   }
 
   /** Why no host can get a certificate. This renderer's own error does not count while another renderer is elected. */
@@ -138,6 +148,7 @@ export class IssuerCandidate {
     // A new record is the youngest one.
     if (isStalled || isOverwritten) await this.#resign();
     this.#hookProblem = settings?.dns && checkHook(settings.dns.hook);
+    this.#keyProblem = settings?.externalAccount && checkMacKey(settings.externalAccount.keyFile);
     this.#own = { member: this.#describe(account, hosts), hosts };
     this.#memberKey ??= MemberKey.forCandidacy(client, group.prefix);
     this.#memberKey.update(this.#own.member, group.cipher);

@@ -15,6 +15,14 @@ import type { Round } from './round.ts';
 import type { IssuerTiming } from './timing.ts';
 import { TxtState } from './txt-state.ts';
 
+const LEFTOVERS_SHOWN_MAX = 10;
+
+/** A short wait is normal. */
+function reportWait(round: Round, { state, order }: OpenHost, cause: TxtState | undefined): void {
+  if (cause !== undefined && !round.waitsUntil(order.startedMs + round.timing.patienceMs))
+    state.obstacle = { reason: cause.describeWait() };
+}
+
 const toPath = (id: string): RecordPath<'challenges'> => `challenges/${id}`;
 
 export class DnsChallenges {
@@ -22,6 +30,10 @@ export class DnsChallenges {
   readonly #states = new Map<string, TxtState>();
   /** The record that this issuer has last tried to save. */
   #claimedId: string | undefined;
+
+  get leftovers(): string[] {
+    return [...this.#states.values()].flatMap(({ leftover }) => leftover ?? []).slice(0, LEFTOVERS_SHOWN_MAX);
+  }
 
   /** Call this before {@link prove}. */
   survey(round: Round, open: readonly OpenHost[]): void {
@@ -49,6 +61,7 @@ export class DnsChallenges {
     if (own === undefined || own.isRetired)
       return attempt.txt === undefined ? { kind: 'locate', ...call } : this.#claim(round, entry, attempt.txt);
     if (own.stage === 'failed') return own.reason;
+    if (own.stage === 'claimed' || own.stage === 'inherited') reportWait(round, entry, own);
     if (own.reason !== undefined) state.obstacle = { reason: own.reason };
     if (own.stage !== 'visible' || round.waitsUntil(own.notBeforeMs)) return undefined;
     return { kind: 'validate', ...call, type: 'dns-01' };
@@ -72,16 +85,22 @@ export class DnsChallenges {
     this.#states.get(challengeId)?.record(kind, failure, nowMs, timing);
   }
 
-  #call(round: Round, { id, txt, nextCall, notBeforeMs }: TxtState): void {
-    if (nextCall !== undefined && !round.waitsUntil(notBeforeMs)) round.take({ kind: nextCall, challengeId: id, txt });
+  #call(round: Round, { id, txt, nextCall, notBeforeMs, isLastCleanup: isLast }: TxtState): void {
+    if (nextCall !== undefined && !round.waitsUntil(notBeforeMs))
+      round.take({ kind: nextCall, challengeId: id, txt, isLast });
   }
 
   /** Waits until the hook can start at once, because a successor allows it only one timeout. */
-  #claim(round: Round, { state, record, order }: OpenHost, txt: TxtRecord): IssuerStep | undefined {
+  #claim(round: Round, entry: OpenHost, txt: TxtRecord): IssuerStep | undefined {
+    const { state, record, order } = entry;
     const { replica, nowMs } = round;
     const isInTheWay = (other: TxtState): boolean =>
-      other.stage === 'claimed' || (other.holdsName && other.txt.name === txt.name);
-    if (!round.hasSlot('hook') || !round.hasSlot('save') || this.#states.values().some(isInTheWay)) return undefined;
+      other.stage === 'claimed' ||
+      round.findRunning(other.id)?.kind === 'cleanup' ||
+      (other.holdsName && other.txt.name === txt.name);
+    const blocker = this.#states.values().find(isInTheWay);
+    reportWait(round, entry, blocker);
+    if (blocker !== undefined || !round.hasSlot('hook') || !round.hasSlot('save')) return undefined;
     const challengeId = `${order.id}-${nowMs}`;
     this.#claimedId = challengeId;
     const changes = [

@@ -120,10 +120,14 @@ export class IssuerDriver {
     }
   }
 
-  async #callDns({ kind, txt }: DnsCall): Promise<string | undefined> {
+  async #callDns({ kind, txt, isLast }: DnsCall): Promise<string | undefined> {
     const { dns, log } = this.#deps;
     const error = await (kind === 'lookup' ? dns!.lookUp(txt) : dns!.runHook(kind, txt));
-    if (kind === 'cleanup' && error !== undefined) log.warn({ record: txt.name, error }, 'cannot remove a TXT record');
+    if (kind === 'cleanup' && error !== undefined)
+      log.warn(
+        { record: txt.name, error },
+        `cannot remove a TXT record; ${isLast ? 'giving up, so remove it by hand' : 'retrying later'}`,
+      );
     return error;
   }
 

@@ -52,6 +52,11 @@ export class Issuer {
     return this.#connection.problem;
   }
 
+  /** One sentence for each TXT record that the hook has failed to remove. */
+  get leftovers(): string[] {
+    return this.#dns.leftovers;
+  }
+
   /** What delays every host that needs a certificate. */
   get outage(): Obstacle | undefined {
     return this.#connection.obstacle;

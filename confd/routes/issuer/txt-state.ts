@@ -23,6 +23,7 @@ export class TxtState {
   #reason: string | undefined;
   #isRetired = false;
   #failedCleanups = 0;
+  #cleanupFailure: string | undefined;
 
   constructor(id: string, txt: TxtRecord, stage: 'claimed' | 'inherited', nowMs: number) {
     this.id = id;
@@ -54,6 +55,25 @@ export class TxtState {
     return this.#stage !== 'removed' && this.#failedCleanups === 0;
   }
 
+  get isLastCleanup(): boolean {
+    return this.#failedCleanups === CLEANUP_ATTEMPTS_MAX - 1;
+  }
+
+  /** Set while a failed cleanup is being retried. */
+  get leftover(): string | undefined {
+    if (this.#stage === 'removed' || this.#cleanupFailure === undefined) return undefined;
+    return `cannot remove the TXT record ${this.txt.name} (attempt ${this.#failedCleanups} of ${CLEANUP_ATTEMPTS_MAX}): ${this.#cleanupFailure}`;
+  }
+
+  /** Explains a wait for this record, or for its hook. */
+  describeWait(): string {
+    if (this.#stage === 'inherited')
+      return `waiting up to two minutes for the previous issuer's DNS hook for ${this.txt.name}`;
+    if (this.#stage === 'claimed' || this.#isRetired)
+      return `waiting for the DNS hook, which is busy with ${this.txt.name}`;
+    return `waiting for another order that uses the TXT record ${this.txt.name}`;
+  }
+
   get nextCall(): DnsCall['kind'] | undefined {
     if (this.#stage === 'removed') return undefined;
     if (this.#isRetired) return 'cleanup';
@@ -71,6 +91,7 @@ export class TxtState {
   }
 
   record(kind: DnsCall['kind'], failure: string | undefined, nowMs: number, timing: IssuerTiming): void {
+    if (kind === 'cleanup') this.#cleanupFailure = failure;
     if (kind === 'lookup') this.#recordLookup(failure, nowMs, timing);
     else if (kind === 'present') {
       this.#stage = failure === undefined ? 'presented' : 'failed';
@@ -89,7 +110,7 @@ export class TxtState {
     }
     const ageMs = nowMs - this.#sinceMs;
     this.#notBeforeMs = nowMs + timing.betweenPolls(ageMs);
-    if (ageMs >= timing.patienceMs)
+    if (this.#stage === 'presented' && ageMs >= timing.patienceMs)
       this.#reason = `the TXT record ${this.txt.name} is not visible: ${failure}; with split DNS, set --acme-dns-resolver`;
     if (this.#stage === 'inherited' && ageMs >= HOOK_TIMEOUT_MS) this.retire();
     else if (this.#stage === 'presented' && ageMs >= timing.propagationMs) this.#stage = 'failed';

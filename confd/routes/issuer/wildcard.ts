@@ -15,7 +15,8 @@ export function isCoveredByWildcard(
   const current = replica.read(wildcard.registerPath)?.current;
   if (current?.directory === settings.directory && !current.isRevoked)
     return round.waitsUntil(state === undefined ? findDueTime(current) : findOverdueTime(current));
-  if (state === undefined || state.obstacle !== undefined || round.readRecord(state.recordPath).failures > 0)
+  // A wildcard that only waits for the hook or the DNS is no slower than its hosts would be.
+  if (state === undefined || state.obstacle?.retryAtMs !== undefined || round.readRecord(state.recordPath).failures > 0)
     return false;
   // The first certificate is on its way, unless this round finds an obstacle.
   return round.waitsUntil(nowMs + timing.patienceMs);

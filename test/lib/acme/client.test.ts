@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type AcmeErrorKind, CALL_TIMEOUT_MS } from '../../../lib/acme/authority.ts';
 import { NONCE_ATTEMPTS_MAX, NONCES_MAX } from '../../../lib/acme/channel.ts';
+import { readMacKey } from '../../../lib/acme/external-account.ts';
 import { TEXT_LENGTH_MAX } from '../../../lib/acme/problems.ts';
 import { AUTHORIZATIONS_MAX, URL_LENGTH_MAX } from '../../../lib/acme/responses.ts';
 import type { HttpResponse } from '../../../lib/acme/transport.ts';
@@ -49,6 +50,13 @@ describe('account', () => {
     const { client, sentTo } = script({ '/new-order': problem(400, 'accountDoesNotExist') });
     await expect(client.createOrder(HOST)).rejects.toMatchObject({ kind: 'rejected' });
     expect([sentTo('/new-account').length, sentTo('/new-order').length]).toEqual([2, 2]);
+  });
+
+  test('is found although the key of its external account cannot be read', async () => {
+    const externalAccount = { keyId: 'id', readKey: () => readMacKey('/nonexistent') };
+    const { client, sentTo } = script({}, { externalAccount });
+    await client.connect();
+    expect(sentTo('/new-account')[0]!.payload).not.toContain('externalAccountBinding');
   });
 
   test('names the flags for an external account', async () => {

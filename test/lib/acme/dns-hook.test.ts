@@ -1,8 +1,12 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { checkHook, runHook } from '../../../lib/acme/dns-hook.ts';
+import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 
 const TXT = { name: '_acme-challenge.example.com', value: '-value' };
 
@@ -36,4 +40,17 @@ it('accepts only an executable file', () => {
   expect(checkHook(hook)).toBeUndefined();
   expect(checkHook(writeHook('', 0o644))).toContain('EACCES');
   expect(checkHook(dirname(hook))).toContain('is not a file');
+});
+
+it.runIf(process.platform === 'linux')('kills the hook if the renderer is killed', async () => {
+  const hook = writeHook('echo $$ > "$0.pid"; exec sleep 600');
+  const module = new URL('../../../dist/lib/acme/dns-hook.js', import.meta.url);
+  const code = `void require(process.argv[1]).runHook(process.argv[2], 'present', ${JSON.stringify(TXT)}); console.log();`;
+  const renderer = spawn(process.execPath, ['-e', code, fileURLToPath(module), hook]);
+  await once(renderer.stdout, 'data');
+  await expect.poll(() => readFileOrEmpty(`${hook}.pid`)).toMatch(/\d\n/);
+  const readState = () => readFileOrEmpty(`/proc/${Number(readFileOrEmpty(`${hook}.pid`))}/stat`);
+  expect(readState()).toMatch(/\) [RSD] /);
+  renderer.kill('SIGKILL');
+  await expect.poll(readState).toMatch(/\) Z |^$/);
 });

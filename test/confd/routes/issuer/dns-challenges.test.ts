@@ -70,13 +70,15 @@ function startIssuer(names: readonly string[], solver: Partial<DnsSolver>) {
 }
 
 it('reports a record that stays invisible, and removes it after 30 minutes without asking the CA', async () => {
-  const { issuer, sentTo, listVerbs } = startIssuer([WILDCARD], { lookUp: async () => 'it is missing on ns2' });
+  const { issuer, sentTo, listVerbs, listOrdered } = startIssuer([WILDCARD, 'a.example.com'], {
+    lookUp: async () => 'it is missing on ns2',
+  });
   await vi.advanceTimersByTimeAsync(2 * MINUTE_MS);
   expect(issuer.findObstacle(WILDCARD)?.reason).toContain('is not visible: it is missing on ns2');
   await vi.advanceTimersByTimeAsync(27 * MINUTE_MS);
-  expect(listVerbs()).toEqual(['present']);
+  expect([listVerbs(), listOrdered()]).toEqual([['present'], [WILDCARD]]);
   await vi.advanceTimersByTimeAsync(4 * MINUTE_MS);
-  expect(listVerbs()).toEqual(['present', 'cleanup', 'present']);
+  expect(listVerbs().sort()).toEqual(['cleanup', 'present', 'present', 'present']);
   expect(sentTo('/challenge')).toEqual([]);
 });
 
@@ -85,10 +87,22 @@ it('gives up on a cleanup that keeps failing', async () => {
   await vi.advanceTimersByTimeAsync(10_000);
   expect(issuer.findObstacle(WILDCARD)?.reason).toBe('failed');
   expect(listStored()).toHaveLength(1);
+  expect(issuer.leftovers).toEqual([`cannot remove the TXT record ${WILDCARD} (attempt 1 of 10): failed`]);
   removeRoutes();
   await vi.advanceTimersByTimeAsync(24 * 60 * MINUTE_MS);
   expect(listVerbs()).toEqual(['present', ...Array(CLEANUP_ATTEMPTS_MAX).fill('cleanup')]);
   expect(listStored()).toEqual([]);
+});
+
+it('names the slow hook that other hosts are waiting for', async () => {
+  const [names, hook] = [[WILDCARD, 'a.b.example.com'], Promise.withResolvers<undefined>()];
+  const { issuer } = startIssuer(names, { runHook: () => hook.promise });
+  const listReasons = () => names.map((name) => issuer.findObstacle(name)?.reason);
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(listReasons()).toEqual([undefined, undefined]);
+  await vi.advanceTimersByTimeAsync(MINUTE_MS);
+  expect(listReasons()).toEqual(Array(2).fill(`waiting for the DNS hook, which is busy with ${WILDCARD}`));
+  hook.resolve(undefined);
 });
 
 it.for<[string, string | undefined, string[]]>([
