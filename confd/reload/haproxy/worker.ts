@@ -14,7 +14,7 @@ export interface Worker {
   readonly pid: number;
   /** May exclude the time that the worker spent loading its files. */
   readonly uptimeMs: number;
-  /** When the worker started loading its files, in epoch milliseconds. Only an estimate on older HAProxy versions. */
+  /** When the worker started loading its files, in epoch milliseconds. On older HAProxy versions, the latest possible time. */
   readonly startMs: number;
 }
 
@@ -23,7 +23,8 @@ export async function readWorker(session: HaproxySession): Promise<Worker | unde
   const field = (name: string): number => Number(new RegExp(`^${name}: ([\\d.]+)$`, 'm').exec(response)?.[1]);
   const [pid, uptimeMs] = [field('Pid'), field('Uptime_sec') * 1_000];
   if (Number.isNaN(pid + uptimeMs)) return undefined;
-  return { pid, uptimeMs, startMs: field('Start_time_sec') * 1_000 || Date.now() - uptimeMs };
+  // Older versions count the seconds that have begun, so a worker can report one second right after its start.
+  return { pid, uptimeMs, startMs: field('Start_time_sec') * 1_000 || Date.now() - Math.max(0, uptimeMs - 1_000) };
 }
 
 /** Resolves with undefined if no worker responds, as can happen during a reload. */
