@@ -15,7 +15,13 @@ import { WAIT_TIMEOUT_MS } from '../../support/timeouts.ts';
 const createDir = createTempDirFactory();
 
 async function openTemplate(defaultConfDir: string): Promise<ProxyTemplate> {
-  const choice = { ...DEFAULT_PROXY_SETTINGS, name: 'haproxy', usesHttps: false, confDir: undefined } as const;
+  const choice = {
+    ...DEFAULT_PROXY_SETTINGS,
+    name: 'haproxy',
+    usesHttps: false,
+    tcpPorts: [],
+    confDir: undefined,
+  } as const;
   const proxy = await StandaloneProxy.create({ ...choice, defaultConfDir });
   onTestFinished(() => proxy.close());
   const { resources } = await loadResources({

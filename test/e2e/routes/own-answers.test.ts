@@ -45,38 +45,42 @@ describe.each(selectBuilds(DEBIAN_BUILDS))('%s', (peer, build) => {
     await eventually(() => balancer.ctl('route', 'list')).toMatch(/www\S+redirect=a.localhost +web +0\/1 +active/);
   });
 
-  it('shows the maintenance page, or the operator’s, until an instance serves again', async () => {
-    const directory = join(balancer.confDir, 'templates/routes.d');
-    await mkdir(directory, { recursive: true });
-    const register = (state: string) => balancer.register('web/1', ['a.localhost', 'b.localhost:sticky'], { state });
-    await register('up');
-    await balancer.register('down/1', ['down.localhost'], { state: 'failing' });
-    await balancer.start(['--confdir', balancer.confDir]);
-    const { reloads } = (await balancer.readReport())!;
-    await register('maintenance');
-    await balancer.applied();
-    const headers = { 'retry-after': '60', 'cache-control': 'no-store', 'content-type': 'text/html; charset=utf-8' };
-    for (const [host, path, method] of [['a.localhost'], ['a.localhost', '/logo.png', 'POST'], ['b.localhost']])
-      expect(await send(host!, path, method)).toMatchObject({
-        status: 503,
-        headers: { ...headers, 'x-request-id': expect.any(String) },
-        body: expect.stringContaining('<h1>Down for maintenance</h1>'),
-      });
-    expect((await send('down.localhost')).headers['retry-after']).toBeUndefined();
-    if (build.proxy === 'haproxy' && !isBefore(build, 'haproxy', '2.6'))
-      expect((await balancer.readReport())!.reloads).toBe(reloads);
+  // The oldest nginx is built without the geo module.
+  it.skipIf(peer === 'nginx-oldest')(
+    'shows the maintenance page, or the operator’s, until an instance serves again',
+    async () => {
+      const directory = join(balancer.confDir, 'templates/routes.d');
+      await mkdir(directory, { recursive: true });
+      const register = (state: string) => balancer.register('web/1', ['a.localhost', 'b.localhost:sticky'], { state });
+      await register('up');
+      await balancer.register('down/1', ['down.localhost'], { state: 'failing' });
+      await balancer.start(['--confdir', balancer.confDir]);
+      const { reloads } = (await balancer.readReport())!;
+      await register('maintenance');
+      await balancer.applied();
+      const headers = { 'retry-after': '60', 'cache-control': 'no-store', 'content-type': 'text/html; charset=utf-8' };
+      for (const [host, path, method] of [['a.localhost'], ['a.localhost', '/logo.png', 'POST'], ['b.localhost']])
+        expect(await send(host!, path, method)).toMatchObject({
+          status: 503,
+          headers: { ...headers, 'x-request-id': expect.any(String) },
+          body: expect.stringContaining('<h1>Down for maintenance</h1>'),
+        });
+      expect((await send('down.localhost')).headers['retry-after']).toBeUndefined();
+      if (build.proxy === 'haproxy' && !isBefore(build, 'haproxy', '2.6'))
+        expect((await balancer.readReport())!.reloads).toBe(reloads);
 
-    const largest = `${AWKWARD.repeat(100).padEnd(11_000, '.')}`.concat('.'.repeat(988));
-    expect(Buffer.byteLength(largest)).toBe(12 * 1024);
-    await writeFile(join(directory, 'maintenance.html'), largest);
-    await eventually(async () => (await send('a.localhost')).body).toBe(largest);
-    await writeFile(join(directory, 'maintenance.html'), `${largest}.`);
-    await eventually(async () => (await balancer.readReport())!.routing!.includeProblems).toEqual([
-      expect.stringMatching(/maintenance\.html: .*12 KiB.*using the built-in page/),
-    ]);
+      const largest = `${AWKWARD.repeat(100).padEnd(11_000, '.')}`.concat('.'.repeat(988));
+      expect(Buffer.byteLength(largest)).toBe(12 * 1024);
+      await writeFile(join(directory, 'maintenance.html'), largest);
+      await eventually(async () => (await send('a.localhost')).body).toBe(largest);
+      await writeFile(join(directory, 'maintenance.html'), `${largest}.`);
+      await eventually(async () => (await balancer.readReport())!.routing!.includeProblems).toEqual([
+        expect.stringMatching(/maintenance\.html: .*12 KiB.*using the built-in page/),
+      ]);
 
-    await register('up');
-    await balancer.applied();
-    expect(await balancer.ask('a.localhost')).toBe('web');
-  });
+      await register('up');
+      await balancer.applied();
+      expect(await balancer.ask('a.localhost')).toBe('web');
+    },
+  );
 });

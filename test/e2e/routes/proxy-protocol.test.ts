@@ -19,7 +19,10 @@ const ALLOW_LISTS = {
   caddy: `@outside not client_ip ${OFFICE}\nrespond @outside 403`,
 };
 
-const builds = selectBuilds(['haproxy', 'nginx', 'caddy-newest']).filter(([, each]) => !isBefore(each, 'caddy', '2.8'));
+/** The oldest nginx is built without the geo module. */
+const builds = selectBuilds(['haproxy', 'nginx', 'caddy-newest']).filter(
+  ([name, each]) => name !== 'nginx-oldest' && !isBefore(each, 'caddy', '2.8'),
+);
 
 describe.each(builds)('%s', (peer, { proxy, program }) => {
   it('shows the client to an allow list, and believes no other peer', async (context) => {
@@ -81,6 +84,6 @@ describe.each(builds)('%s', (peer, { proxy, program }) => {
     expect(await claimOffice(FRONT, balancer.httpPort)).toBe('200');
     expect(await claimOffice(OUTSIDER, balancer.httpPort)).toMatch(/^40[03]$/);
     // The instance would answer 400 if it received the header.
-    if (proxy === 'haproxy' || peer === 'nginx') expect(await claimOffice(FRONT, tcp)).toBe('200');
+    if (proxy !== 'caddy') expect(await claimOffice(FRONT, tcp)).toBe('200');
   });
 });

@@ -47,8 +47,8 @@ function ask(socket: Socket): Promise<string> {
 
 describe.each(selectBuilds(['haproxy', 'nginx', 'caddy']))('%s', (peer, build) => {
   const balancer = new Balancer(build.proxy, build.program);
-  // conda-forge's nginx has no stream module, and the oldest is unpacked without it.
-  const canServe = build.proxy === 'haproxy' || peer === 'nginx';
+  // The oldest nginx is built without the stream module.
+  const canServe = build.proxy !== 'caddy' && peer !== 'nginx-oldest';
   let first: number;
   let second: number;
   const start = (...flags: string[]) => balancer.start([`--allow-tcp-ports=${first},${second}`, ...flags]);
