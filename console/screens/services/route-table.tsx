@@ -91,7 +91,7 @@ function Row({ entry, isReceiver }: { entry: RouteEntry; isReceiver: boolean }):
       <td class="status">
         {listShownOutcomes(entry.status).map((outcome) => (
           <div key={outcome.state}>
-            <OutcomeBadge outcome={outcome} route={status.route} />
+            <OutcomeBadge outcome={outcome} route={entry.status.route} />
             {isSpecificToRoute(outcome)
               ? outcome.reasons.map((reason) => <p key={reason}>{escapeInvisible(reason)}</p>)
               : null}
