@@ -76,7 +76,7 @@ describe('the systemd units', () => {
       const env = { ...examples, CONFD_ACME_DIRECTORY: 'https://127.0.0.1:14000/dir' };
       const adjust = (text: string) =>
         portMap.translate(
-          change(text).replaceAll(/\/(?:etc|var\/lib)\//g, (path) => join(directory, host, path)),
+          change(text).replaceAll(/\/(?:etc|usr\/local|var\/lib)\//g, (path) => join(directory, host, path)),
           host,
         );
       const adjusted = await Promise.all(Object.entries(env).map(async ([name, value]) => [name, await adjust(value)]));
@@ -107,6 +107,9 @@ describe('the systemd units', () => {
       for (const subdirectory of ['roster/services.d', 'confd/conf.d', 'confd/templates'])
         mkdirSync(join(etc, subdirectory), { recursive: true });
       writeFileSync(join(etc, 'roster/services.d/web.toml'), '[[service]]\nname = "web"\nip = "10.0.0.7"\nport = 80\n');
+      const bin = join(directory, host, 'usr/local/bin');
+      mkdirSync(bin, { recursive: true });
+      writeFileSync(join(bin, 'dns-hook'), '#!/bin/sh\n', { mode: 0o755 });
       const keyFile = join(etc, 'roster/renderer.key');
       execFileSync(process.execPath, [
         rosterctlMain,
