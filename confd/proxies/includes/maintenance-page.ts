@@ -1,7 +1,8 @@
 /** The page that a route shows while its service is in maintenance. */
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toErrorMessage } from '../../../lib/log/log.ts';
-import { isAbsent, MAINTENANCE_PAGE_NAME, readInclude } from './include-files.ts';
+import { MAINTENANCE_PAGE_NAME, readInclude } from './include-files.ts';
 
 /** HAProxy needs the whole response to fit in one buffer of 16 KiB. */
 const PAGE_BYTES_MAX = 12 * 1024;
@@ -30,14 +31,13 @@ export interface MaintenancePage {
 /** Never rejects. `directory` holds the include files. */
 export async function readMaintenancePage(directory: string): Promise<MaintenancePage> {
   const path = join(directory, MAINTENANCE_PAGE_NAME);
-  if (await isAbsent(path, false)) return { html: DEFAULT_PAGE };
+  // A directory that cannot be read is reported with the include files.
+  if (!(await lstat(path).catch(() => undefined))) return { html: DEFAULT_PAGE };
   try {
     const html = await readInclude(path);
     if (html === '' || Buffer.byteLength(html) > PAGE_BYTES_MAX) throw new Error('expected 1 byte to 12 KiB of HTML');
     return { html };
   } catch (error) {
-    // The directory's own problem is reported with the include files.
-    if ((error as NodeJS.ErrnoException).syscall?.endsWith('stat')) return { html: DEFAULT_PAGE };
     return { html: DEFAULT_PAGE, problem: `${path}: ${toErrorMessage(error)}; using the built-in page` };
   }
 }
