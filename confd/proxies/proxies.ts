@@ -16,7 +16,7 @@ export const PROXIES: Readonly<Record<ProxyName, ProxyDefinition>> = { nginx, ha
 export async function inspectHost(options: ProxyOptions): Promise<TemplateOptions> {
   // A TCP load balancer passes on the client's own X-Forwarded-For, and nginx can read only one of the two.
   if (options.trustedProxies.length > 0 && options.proxyProtocolPeers.length > 0)
-    throw new UsageError('--proxy-protocol-from and --trusted-proxies exclude each other; set one of them to ""');
+    throw new UsageError('--proxy-protocol-from and --trusted-proxies are mutually exclusive; set one of them to ""');
   const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ family }) => family === 'IPv6'));
   const proxy = PROXIES[options.name];
   const build = await detectBuild(options.name, proxy);

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 
 /**
- * Kills a process group if this process dies, even of SIGKILL, which closes the pipe that a shell is reading. Returns a function
- * that ends the arrangement.
+ * Kills a process group if this process dies, even from SIGKILL, which closes the pipe that a shell is reading. Returns a function
+ * that cancels this.
  */
 export function attachLifeline(groupId: number): () => void {
   const args = ['-c', 'read -r _ || kill -s KILL -- "-$0"', `${groupId}`];

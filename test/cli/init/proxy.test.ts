@@ -99,7 +99,7 @@ describe.skipIf(changesHost).each(PROXY_NAMES)('roster init renderer --proxy %s'
     await init(`${command} --proxy-protocol-from 10.0.1.0/24 --allow-tcp-ports 5432,2222`);
     expect(readFields()).toMatchObject({ proxy_protocol_from: '10.0.1.0/24' });
     expect(read('settings')).toMatch(/^CONFD_ALLOW_TCP_PORTS=5432,2222$/m);
-    await expect(init(`${command} --trusted-proxies ::1`)).rejects.toThrow('exclude each other');
+    await expect(init(`${command} --trusted-proxies ::1`)).rejects.toThrow('are mutually exclusive');
   });
 
   it('keeps earlier settings and edits of the resource, and changes only what is given', async () => {
