@@ -12,6 +12,7 @@ const RESPONSE_CHARS_MAX = 32 * 1024 * 1024;
  * those of them that broke after their header. */
 const ERROR_COLUMNS = ['econ', 'wretr', 'wredis', 'eresp', 'srv_abrt'] as const;
 const COLUMNS = [...STATUS_CLASSES.map((name) => `hrsp_${name}` as const), ...ERROR_COLUMNS];
+const TEXT_COLUMNS = ['pxname', 'svname', 'status', 'check_status', 'addr'] as const;
 
 type Counters = Readonly<Record<(typeof COLUMNS)[number], number>>;
 
@@ -46,14 +47,17 @@ export class HaproxyCounter implements RequestCounter {
     const pid = /^Pid: (\d+)/m.exec(info)?.[1];
     const [header = '', ...lines] = stat.slice(2).split('\n');
     const indexes = new Map(header.split(',').map((name, at) => [name, at]));
+    // Three quarters of the columns follow the last one that is needed.
+    const width = Math.max(...[...COLUMNS, ...TEXT_COLUMNS].map((name) => indexes.get(name) ?? 0)) + 1;
     const rows = new Map<string, Counters>();
     const backends = new Map<string, BackendCounts>();
     let servers = new Map<string, Attempts>();
     let successes = 0;
     for (const line of lines) {
       // A quoted cell, such as the result of a check, may contain commas.
-      const cells = (line.includes('"') ? line.replace(/"[^"]*"/g, '') : line).split(',');
-      const read = (name: string): string => cells[indexes.get(name) ?? -1] ?? '';
+      const cells = (line.includes('"') ? line.replace(/"[^"]*"/g, '') : line).split(',', width);
+      const read = (name: keyof Counters | (typeof TEXT_COLUMNS)[number]): string =>
+        cells[indexes.get(name) ?? -1] ?? '';
       // A TCP route has no requests, so only its failures would be counted.
       if (isTcpUpstream(read('pxname'))) continue;
       const key = `${read('pxname')} ${read('svname')}`;
