@@ -55,6 +55,7 @@ const OPTIONAL_PEERS = {
     'micromamba create -p DIR -c conda-forge "nginx>=1.27.3", and link DIR/sbin/nginx into PATH as nginx-resolve',
   'caddy-newest': 'micromamba create -p DIR -c conda-forge caddy, and link DIR/bin/caddy into PATH as caddy-newest',
   'nginx-oldest': '.ci/install-proxies DIR, and add DIR/programs/bin to PATH',
+  'haproxy-dynamic': '.ci/install-proxies DIR, and add DIR/programs/bin to PATH',
   'haproxy-oldest': '.ci/install-proxies DIR, and add DIR/programs/bin to PATH',
   'haproxy-newest': '.ci/install-proxies DIR, and add DIR/programs/bin to PATH',
   'consul-template': 'go install github.com/hashicorp/consul-template@v0.41.1, and add $(go env GOPATH)/bin to PATH',

@@ -10,6 +10,7 @@ const PROXIES_BY_BUILD = {
   caddy: 'caddy',
   'nginx-resolve': 'nginx',
   'caddy-newest': 'caddy',
+  'haproxy-dynamic': 'haproxy',
   'nginx-oldest': 'nginx',
   'haproxy-oldest': 'haproxy',
   'haproxy-newest': 'haproxy',
