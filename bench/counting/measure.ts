@@ -36,7 +36,7 @@ export async function measure(trial: CountingTrial): Promise<CountingResult> {
 }
 
 async function waitUntilServed(port: number): Promise<void> {
-  for (let polls = 0; !(await isServed(port, HOST)); polls++) {
+  for (let polls = 0; !(await isServed({ port }, HOST)); polls++) {
     if (polls === POLLS_MAX) throw new Error('the proxy does not serve the route');
     await sleep(POLL_MS);
   }

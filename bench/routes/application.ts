@@ -1,6 +1,7 @@
 /** The application behind every route, and the numbered services and hosts that lead to it. */
 import { writeFile } from 'node:fs/promises';
-import { get } from 'node:http';
+import { get as getHttp } from 'node:http';
+import { get as getHttps } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { steadyPort } from '../support/ports.ts';
@@ -8,6 +9,9 @@ import { startProgram } from '../support/programs.ts';
 import { TRIAL_DIRECTORY } from './trial.ts';
 
 export const APPLICATION_BODY = 'application';
+const ADDRESS_HEADER = 'x-address';
+/** Every proxy gets the same key exchange, whatever this host's OpenSSL prefers. P-384 would cost several times as much. */
+const TLS_OPTIONS = { ecdhCurve: 'X25519', rejectUnauthorized: false };
 /** A proxy that is reloading may queue a request for seconds. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
@@ -20,7 +24,7 @@ export function buildNginxFlags(name: string): string[] {
   return ['-e', 'stderr', '-p', TRIAL_DIRECTORY, '-g', `pid ${name}.pid;`];
 }
 
-/** Returns the port. nginx is the application because it leaves the most CPU time to the proxy. */
+/** Returns the port, which is open on every loopback address. nginx is the application because it leaves the most CPU time to the proxy. */
 export async function startApplication(): Promise<number> {
   const port = await steadyPort();
   const file = join(TRIAL_DIRECTORY, 'application.conf');
@@ -35,7 +39,7 @@ http {
   access_log off;
   keepalive_requests 1000000;
   ${tempPaths.join(' ')}
-  server { listen 127.0.0.1:${port} backlog=4096; return 200 ${APPLICATION_BODY}; }
+  server { listen ${port} backlog=4096; add_header ${ADDRESS_HEADER} $server_addr; return 200 ${APPLICATION_BODY}; }
 }
 `,
   );
@@ -43,13 +47,20 @@ http {
   return port;
 }
 
-/** Whether a new connection to `port` reaches the application. A proxy's own 200 response does not count. */
-export function isServed(port: number, host: string): Promise<boolean> {
+export interface Listener {
+  readonly port: number;
+  readonly https?: boolean | undefined;
+}
+
+/** Whether a new connection reaches the application, at `address` if given. A proxy's own 200 response does not count. */
+export function isServed({ port, https }: Listener, host: string, address?: string): Promise<boolean> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-    get({ host: '127.0.0.1', port, headers: { host }, agent: false, signal }, (response) => {
+    const options = { host: '127.0.0.1', port, headers: { host }, agent: false, signal, ...TLS_OPTIONS };
+    (https ? getHttps : getHttp)(options, (response) => {
+      const isExpected = response.statusCode === 200 && [undefined, response.headers[ADDRESS_HEADER]].includes(address);
       text(response).then(
-        (body) => resolve(response.statusCode === 200 && body === APPLICATION_BODY),
+        (body) => resolve(isExpected && body === APPLICATION_BODY),
         () => resolve(false),
       );
     }).on('error', () => resolve(false));

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { readArguments } from '../../lib/process/process-table.ts';
 import { buildNginxFlags } from './application.ts';
 import type { BenchmarkedProxy } from './proxies.ts';
-import { type GoalProxy, TRIAL_DIRECTORY } from './trial.ts';
+import { type BaselineProxy, TRIAL_DIRECTORY } from './trial.ts';
 import type { Waiter } from './waits.ts';
 
 interface Commands {
@@ -18,7 +18,7 @@ interface Commands {
 }
 
 /** As in confd/proxies. */
-const COMMANDS: Readonly<Record<GoalProxy, Commands>> = {
+const COMMANDS: Readonly<Record<BaselineProxy, Commands>> = {
   nginx: {
     checkArgs: [...buildNginxFlags('check'), '-t', '-q', '-c'],
     reloadSignal: 'SIGHUP',
@@ -46,7 +46,7 @@ export function savePreviousState(proxy: BenchmarkedProxy): void {
 
 /** Removes the route of `newHost` from the running proxy, and adds it again. Leaves the renderer suspended. */
 export async function measureBaseline(
-  name: GoalProxy,
+  name: BaselineProxy,
   proxy: BenchmarkedProxy,
   wait: Waiter,
   newHost: string,

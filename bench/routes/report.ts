@@ -1,11 +1,13 @@
-/** Formats the trials as progress lines, and as a Markdown table of medians and goals. */
+/** Formats the trials as progress lines, and as a Markdown table of medians and ratios to Traefik. */
 import { formatNumber, formatTable } from '../report/tables.ts';
 import { median } from '../support/histogram.ts';
-import { hasGoals, type ProxyMetrics, type RoutingProxyName, type RoutingResult, type TrialFailure } from './trial.ts';
-
-const CPU_RATIO_MAX = 1.5;
-/** Applies to the proxy's own check and reload, if they are slower than Traefik. */
-const BASELINE_FACTOR = 1.5;
+import {
+  hasBaseline,
+  type ProxyMetrics,
+  type RoutingProxyName,
+  type RoutingResult,
+  type TrialFailure,
+} from './trial.ts';
 
 const TITLES: Readonly<Record<RoutingProxyName, string>> = {
   nginx: 'nginx',
@@ -14,42 +16,50 @@ const TITLES: Readonly<Record<RoutingProxyName, string>> = {
   traefik: 'Traefik',
 };
 
-const UNITS: Readonly<Record<keyof ProxyMetrics, string>> = {
-  perSecond: 'requests/s',
-  cpuUs: 'µs of CPU per request',
-  newRouteMs: 'ms to a new route',
-  checkMs: 'ms own check',
-  reloadMs: 'ms own reload',
-};
+type Metric = keyof ProxyMetrics;
 
-const HEAD = [
-  'Proxy',
-  'Hosts',
-  'Requests per second',
-  'CPU per request, µs',
-  `CPU ratio (goal: <= ${CPU_RATIO_MAX})`,
-  'Own check, ms',
-  'Own reload, ms',
-  'New route, ms',
-  'Limit, ms',
-];
+interface Column {
+  readonly title: string;
+  readonly unit: string;
+  /** Set if only some series have the metric. */
+  readonly isMeasured?: (series: ProxyRounds) => boolean;
+}
+
+const isPlain = ({ https }: ProxyRounds): boolean => !https;
+const hasOwnSteps = ({ proxy }: ProxyRounds): boolean => hasBaseline(proxy);
+
+const COLUMNS: Readonly<Record<Metric, Column>> = {
+  perSecond: { title: 'Requests per second', unit: 'requests/s', isMeasured: isPlain },
+  cpuUs: { title: 'CPU per request, µs', unit: 'µs of CPU per request', isMeasured: isPlain },
+  handshakeUs: { title: 'CPU per handshake, µs', unit: 'µs of CPU per handshake', isMeasured: ({ https }) => https },
+  newInstanceMs: { title: 'New instance, ms', unit: 'ms to a new instance' },
+  newRouteMs: { title: 'New route, ms', unit: 'ms to a new route' },
+  checkMs: { title: 'Own check, ms', unit: 'ms own check', isMeasured: hasOwnSteps },
+  reloadMs: { title: 'Own reload, ms', unit: 'ms own reload', isMeasured: hasOwnSteps },
+};
+const METRICS = Object.keys(COLUMNS) as Metric[];
+/** A failed load is the only failure that a trial survives, so it comes first. */
+const LOAD_METRICS: readonly Metric[] = ['perSecond', 'cpuUs', 'handshakeUs'];
+const HEAD = ['Proxy', 'Hosts', ...METRICS.map((metric) => COLUMNS[metric].title)];
 
 /** The rounds of one proxy with one number of hosts. */
 export interface ProxyRounds {
   readonly proxy: RoutingProxyName;
   readonly version: string;
   readonly hosts: number;
+  readonly https: boolean;
   readonly rounds: readonly RoutingResult[];
 }
 
-const describeSeries = ({ proxy, hosts }: ProxyRounds): string =>
-  `${TITLES[proxy]}, ${hosts.toLocaleString('en')} hosts`;
+const formatHosts = ({ hosts, https }: ProxyRounds): string => `${hosts.toLocaleString('en')}${https ? ' HTTPS' : ''}`;
+
+const describeSeries = (series: ProxyRounds): string => `${TITLES[series.proxy]}, ${formatHosts(series)} hosts`;
 
 const describeFailure = ({ kind, message }: TrialFailure): string => `${kind}: ${message.trim().replace(/\s+/g, ' ')}`;
 
 export function formatProgress(series: ProxyRounds, { metrics, failures }: RoutingResult): string {
   const parts = [
-    ...Object.entries(metrics).map(([name, value]) => `${formatNumber(value)} ${UNITS[name as keyof ProxyMetrics]}`),
+    ...Object.entries(metrics).map(([name, value]) => `${formatNumber(value)} ${COLUMNS[name as Metric].unit}`),
     ...failures.map(describeFailure),
   ];
   return `${describeSeries(series)}: ${parts.join(', ')}`;
@@ -58,14 +68,12 @@ export function formatProgress(series: ProxyRounds, { metrics, failures }: Routi
 export function formatReport(all: readonly ProxyRounds[]): string {
   const rows = all.map((series) => [
     `${TITLES[series.proxy]} ${series.version}`,
-    series.hosts.toLocaleString('en'),
-    formatMedian(series, 'perSecond'),
-    formatMedian(series, 'cpuUs'),
-    formatCpuRatio(series, all),
-    hasGoals(series.proxy) ? formatMedian(series, 'checkMs') : '-',
-    hasGoals(series.proxy) ? formatMedian(series, 'reloadMs') : '-',
-    formatMedian(series, 'newRouteMs'),
-    formatLimit(series, all),
+    formatHosts(series),
+    ...METRICS.map((metric) =>
+      (COLUMNS[metric].isMeasured?.(series) ?? true)
+        ? formatMedian(series, metric) + formatRatio(series, metric, all)
+        : '-',
+    ),
   ]);
   const notes = all.flatMap((series) =>
     series.rounds.flatMap(({ failures }, i) =>
@@ -76,45 +84,22 @@ export function formatReport(all: readonly ProxyRounds[]): string {
   return notes.length === 0 ? table : `${table}\n\n${notes.join('\n')}`;
 }
 
-function collectValues({ rounds }: ProxyRounds, metric: keyof ProxyMetrics): number[] {
-  return rounds.flatMap(({ metrics }) => metrics[metric] ?? []);
-}
-
-function formatMedian(series: ProxyRounds, metric: keyof ProxyMetrics): string {
-  const { rounds } = series;
-  const values = collectValues(series, metric);
+function formatMedian({ rounds }: ProxyRounds, metric: Metric): string {
+  const values = rounds.flatMap(({ metrics }) => metrics[metric] ?? []);
   if (values.length === 0) {
-    // A failed load is the only failure that a trial survives, so it comes first.
-    const index = metric === 'perSecond' || metric === 'cpuUs' ? 0 : -1;
+    const index = LOAD_METRICS.includes(metric) ? 0 : -1;
     return rounds.every(({ failures }) => failures.at(index)?.kind === 'timeout') ? 'timeout' : 'error';
   }
   const note = values.length < rounds.length ? ` (${values.length} of ${rounds.length} rounds)` : '';
   return formatNumber(median(values)) + note;
 }
 
-/** Returns NaN unless every round has the metric, because the missing rounds may be the slowest. */
-function computeCompleteMedian(series: ProxyRounds, metric: keyof ProxyMetrics): number {
-  const values = collectValues(series, metric);
-  return values.length === series.rounds.length ? median(values) : Number.NaN;
+/** Returns nothing unless every round has the metric, because the missing rounds may be the slowest. */
+function formatRatio(series: ProxyRounds, metric: Metric, all: readonly ProxyRounds[]): string {
+  const peer = all.find((each) => each.proxy === 'traefik' && formatHosts(each) === formatHosts(series));
+  if (peer === undefined || peer === series) return '';
+  const ratios = series.rounds.map(
+    ({ metrics }, at) => (metrics[metric] ?? Number.NaN) / (peer.rounds[at]?.metrics[metric] ?? Number.NaN),
+  );
+  return ratios.some(Number.isNaN) ? '' : ` (${median(ratios).toFixed(2)}x)`;
 }
-
-function formatCpuRatio(series: ProxyRounds, all: readonly ProxyRounds[]): string {
-  const fewest = all.filter(({ proxy }) => proxy === series.proxy).sort((a, b) => a.hosts - b.hosts)[0]!;
-  if (series === fewest) return '-';
-  const ratio = computeCompleteMedian(series, 'cpuUs') / computeCompleteMedian(fewest, 'cpuUs');
-  if (Number.isNaN(ratio)) return 'incomplete';
-  return hasGoals(series.proxy) ? `${formatNumber(ratio)} ${formatVerdict(ratio, CPU_RATIO_MAX)}` : formatNumber(ratio);
-}
-
-function formatLimit(series: ProxyRounds, all: readonly ProxyRounds[]): string {
-  const traefik = all.find(({ proxy, hosts }) => proxy === 'traefik' && hosts === series.hosts);
-  if (!hasGoals(series.proxy) || traefik === undefined) return '-';
-  const traefikMs = computeCompleteMedian(traefik, 'newRouteMs');
-  const ownMs = computeCompleteMedian(series, 'checkMs') + computeCompleteMedian(series, 'reloadMs');
-  const newRouteMs = computeCompleteMedian(series, 'newRouteMs');
-  if ([traefikMs, ownMs, newRouteMs].some(Number.isNaN)) return 'incomplete';
-  const limitMs = ownMs > traefikMs ? BASELINE_FACTOR * ownMs : traefikMs;
-  return `${formatNumber(limitMs)} ${formatVerdict(newRouteMs, limitMs)}`;
-}
-
-const formatVerdict = (value: number, limit: number): string => (value <= limit ? '(met)' : '(missed)');

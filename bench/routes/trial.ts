@@ -3,16 +3,22 @@
 export const PROXIES = ['nginx', 'haproxy', 'caddy', 'traefik'] as const;
 export type RoutingProxyName = (typeof PROXIES)[number];
 
-/** The goals apply to these proxies, whose own check and reload are measured too. */
-export type GoalProxy = 'nginx' | 'haproxy';
-export const hasGoals = (proxy: RoutingProxyName): proxy is GoalProxy => proxy === 'nginx' || proxy === 'haproxy';
+/** The own check and reload of these proxies are measured too. */
+export type BaselineProxy = 'nginx' | 'haproxy';
+export const hasBaseline = (proxy: RoutingProxyName): proxy is BaselineProxy =>
+  proxy === 'nginx' || proxy === 'haproxy';
 
 /** The sandbox's private tmpfs. */
 export const TRIAL_DIRECTORY = '/run';
 
+/** A trial adds this many routes, and then as many instances. */
+export const CHANGES = 3;
+
 export interface RoutingTrial {
   readonly proxy: RoutingProxyName;
   readonly hosts: number;
+  /** Whether each host has a certificate, and is requested over HTTPS. */
+  readonly https?: boolean;
   /** Limits each wait. */
   readonly timeoutMs: number;
   /** Receives the stderr of the proxy and the renderer. */
@@ -23,7 +29,10 @@ export interface ProxyMetrics {
   readonly perSecond?: number;
   /** The proxy's CPU time per request. */
   readonly cpuUs?: number;
+  /** The proxy's CPU time for a new TLS connection with one request. */
+  readonly handshakeUs?: number;
   readonly newRouteMs?: number;
+  readonly newInstanceMs?: number;
   readonly checkMs?: number;
   readonly reloadMs?: number;
 }

@@ -24,12 +24,12 @@ export class Waiter {
     this.timeoutMs = timeoutMs;
   }
 
-  untilServed(host: string): Promise<void> {
-    return this.#poll(`${host} to be served`, () => isServed(this.#proxy.port, host));
+  untilServed(host: string, address?: string): Promise<void> {
+    return this.#poll(`${host} to be served`, () => isServed(this.#proxy, host, address));
   }
 
   untilRemoved(host: string): Promise<void> {
-    return this.#poll(`${host} to be removed`, async () => !(await isServed(this.#proxy.port, host)));
+    return this.#poll(`${host} to be removed`, async () => !(await isServed(this.#proxy, host)));
   }
 
   /** Waits out the work that follows a change, such as the renderer's probes and the exit of old workers. */
@@ -45,12 +45,12 @@ export class Waiter {
     });
   }
 
-  /** Returns the time from the start of `change` until `host` is served, in ms. */
-  async timeUntilServed(host: string, change: () => unknown): Promise<number> {
-    if (await isServed(this.#proxy.port, host)) throw new Error(`${host} is served before its route is added`);
+  /** Returns the time from the start of `change` until `host` is served, at `address` if given, in ms. */
+  async timeUntilServed(host: string, change: () => unknown, address?: string): Promise<number> {
+    if (await isServed(this.#proxy, host, address)) throw new Error(`${host} is served before the change`);
     const startMs = performance.now();
     await change();
-    await this.untilServed(host);
+    await this.untilServed(host, address);
     return performance.now() - startMs;
   }
 

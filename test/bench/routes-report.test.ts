@@ -3,22 +3,29 @@ import { formatReport, type ProxyRounds } from '../../bench/routes/report.ts';
 import type { ProxyMetrics, RoutingProxyName, RoutingResult } from '../../bench/routes/trial.ts';
 import { parseWrkReport } from '../../bench/routes/wrk.ts';
 
-const METRICS: ProxyMetrics = { perSecond: 9000, cpuUs: 100, newRouteMs: 900, checkMs: 200, reloadMs: 300 };
+const METRICS: ProxyMetrics = {
+  perSecond: 9000,
+  cpuUs: 100,
+  newInstanceMs: 400,
+  newRouteMs: 900,
+  checkMs: 200,
+  reloadMs: 300,
+};
 const TIMEOUT: RoutingResult = { metrics: {}, failures: [{ kind: 'timeout', message: 'waited 60 s' }] };
 
 const succeed = (metrics: ProxyMetrics = {}): RoutingResult => ({ metrics: { ...METRICS, ...metrics }, failures: [] });
 
 function buildSeries(proxy: RoutingProxyName, hosts: number, ...rounds: RoutingResult[]): ProxyRounds {
-  return { proxy, version: '1.2.3', hosts, rounds };
+  return { proxy, version: '1.2.3', hosts, https: false, rounds };
 }
 
-/** Returns the first row, compared with 10 hosts of the same proxy and with a Traefik that takes 1 s. */
+/** Returns the first row, compared with a Traefik that takes 1 s for a new route. */
 function formatCells(proxy: RoutingProxyName, ...rounds: RoutingResult[]): string[] {
   const report = formatReport([
     buildSeries(proxy, 4000, ...rounds),
-    buildSeries(proxy, 10, succeed()),
     buildSeries('traefik', 10, succeed({ newRouteMs: 50 })),
-    buildSeries('traefik', 4000, succeed({ newRouteMs: 1000 })),
+    { ...buildSeries('traefik', 4000, succeed({ newRouteMs: 70 })), https: true },
+    buildSeries('traefik', 4000, ...rounds.map(() => succeed({ newRouteMs: 1000 }))),
   ]);
   return report
     .split('\n')[2]!
@@ -27,26 +34,15 @@ function formatCells(proxy: RoutingProxyName, ...rounds: RoutingResult[]): strin
 }
 
 describe('route benchmark results', () => {
-  it('shows the medians and the goals', () => {
+  it('shows the medians, and the ratios to Traefik with the same hosts', () => {
     const cells = formatCells('nginx', ...[900, 150, 110].map((cpuUs) => succeed({ cpuUs })));
-    expect(cells).toEqual(['nginx 1.2.3', '4,000', '9,000', '150', '1.50 (met)', '200', '300', '900', '1,000 (met)']);
+    expect(cells.join('|')).toBe(
+      'nginx 1.2.3|4,000|9,000 (1.00x)|150 (1.50x)|-|400 (1.00x)|900 (0.90x)|200 (1.00x)|300 (1.00x)',
+    );
   });
 
-  it('misses the CPU goal above a ratio of 1.5, except for Caddy, which has no goals', () => {
-    expect(formatCells('haproxy', succeed({ cpuUs: 151 }))[4]).toBe('1.51 (missed)');
-    expect(formatCells('caddy', succeed({ cpuUs: 151 })).slice(4)).toEqual(['1.51', '-', '-', '900', '-']);
-  });
-
-  it.each([
-    [800, '1,000 (missed)'],
-    [1000, '1,800 (met)'],
-  ])("raises the limit only if the proxy's own steps are slower than Traefik: reload in %d ms", (reloadMs, limit) => {
-    expect(formatCells('nginx', succeed({ reloadMs, newRouteMs: 1400 })).at(-1)).toBe(limit);
-  });
-
-  it('marks a median that lacks a round, and gives no verdict', () => {
-    const cells = formatCells('nginx', succeed(), TIMEOUT, succeed());
-    expect([cells[3], cells[4], cells[8]]).toEqual(['100 (2 of 3 rounds)', 'incomplete', 'incomplete']);
+  it('marks a median that lacks a round, and gives no ratio', () => {
+    expect(formatCells('nginx', succeed(), TIMEOUT, succeed())[3]).toBe('100 (2 of 3 rounds)');
   });
 
   it('distinguishes a failed load from a later timeout, and lists both', () => {
@@ -54,7 +50,7 @@ describe('route benchmark results', () => {
       metrics: {},
       failures: [{ kind: 'error', message: 'wrk failed' }, ...TIMEOUT.failures],
     };
-    expect(formatCells('caddy', result).slice(2)).toEqual(['error', 'error', 'incomplete', '-', '-', 'timeout', '-']);
+    expect(formatCells('caddy', result).slice(2)).toEqual(['error', 'error', '-', 'timeout', 'timeout', '-', '-']);
     expect(formatReport([buildSeries('caddy', 500, result)])).toContain(
       '- Caddy, 500 hosts, round 1, error: wrk failed\n- Caddy, 500 hosts, round 1, timeout: waited 60 s',
     );

@@ -14,18 +14,19 @@ const runRoutes = (...args: string[]) =>
 describe('npm run bench -- routes', () => {
   // The values depend on machine speed, so only their presence is checked.
   const rows = [
-    ['haproxy', 'HAProxy', 'N | N'],
-    ['traefik', 'Traefik', '- | -'],
-    ['nginx', 'nginx', 'N | N'],
-    ['caddy', 'Caddy', '- | -'],
+    ['haproxy', '--https', 'HAProxy N | N HTTPS | - | - | N | N | N | N | N'],
+    ['traefik', '--hosts', 'Traefik N | N | N | N | - | N | N | - | -'],
+    ['traefik', '--https', 'Traefik N | N HTTPS | - | - | N | N | N | - | -'],
+    ['nginx', '--hosts', 'nginx N | N | N | N | - | N | N | N | N'],
+    ['caddy', '--hosts', 'Caddy N | N | N | N | - | N | N | - | -'],
   ] as const;
-  it.for(byTier({ ci: rows.slice(0, 2), soak: [...rows] }))('measures %s', ([proxy, title, baseline], context) => {
-    requirePeers(context, proxy, 'nginx', 'wrk', 'ip');
+  it.for(byTier({ ci: rows.slice(0, 2), soak: [...rows] }))('measures %s with %s', ([proxy, flag, row], context) => {
+    requirePeers(context, proxy, 'nginx', 'wrk', 'ip', 'openssl');
     requireNamespaces(context, 'net', 'mount', 'pid');
-    const { status, stdout, stderr } = runRoutes('--proxies', proxy, '--hosts', '3', '--rounds', '1');
+    const { status, stdout, stderr } = runRoutes('--proxies', proxy, flag, '3', '--rounds', '1');
     expect(status, stdout + stderr).toBe(0);
     const shape = stdout.replace(/\d[\d.,]*/g, 'N').replace(/ +/g, ' ');
-    expect(shape).toContain(`| ${title} N | N | N | N | - | ${baseline} | N | - |`);
+    expect(shape).toContain(`| ${row} |`);
   });
 
   it.each([
