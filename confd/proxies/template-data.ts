@@ -1,8 +1,8 @@
-/** Builds the dot of a proxy's template. Each field is computed only if the template reads it. */
+/** Builds the dot of a proxy's template. Each field is computed when the template first reads it. */
 
 import { availableParallelism } from 'node:os';
 import { readFileOrEmpty } from '../../lib/files/read-file.ts';
-import { LIVE_TABLE_EXTENSION } from '../reload/haproxy/live-table.ts';
+import { LIVE_TABLE_EXTENSION, ROUTE_TABLE_EXTENSION } from '../reload/haproxy/live-tables.ts';
 import { type Refusals, refusePorts, refuseRedirects } from '../routes/refusals.ts';
 import type { TemplateData } from '../templates/go/template-data.ts';
 import type { RouteSource } from '../templates/sources/routes.ts';
@@ -74,7 +74,16 @@ export function buildTemplateData(sources: DataSources): { data: TemplateData; r
       : { sites, global, removesAliases: true };
   const redirects = sources.appliesRedirects ? [] : refuseRedirects(declared);
   const ports = refusePorts(routes.ports(), sources.tcpObstacle);
-  return { data: describe(adapted, sources), refusals: new Map([...refusals, ...redirects, ...ports]) };
+  return { data: cacheGetters(describe(adapted, sources)), refusals: new Map([...refusals, ...redirects, ...ports]) };
+}
+
+/** A template may read a field once for each route. */
+function cacheGetters(data: TemplateData): TemplateData {
+  for (const [name, descriptor] of Object.entries(Object.getOwnPropertyDescriptors(data))) {
+    let value: unknown;
+    if ('get' in descriptor) Object.defineProperty(data, name, { get: () => (value ??= descriptor.get!()) });
+  }
+  return data;
 }
 
 function describe({ sites, global, removesAliases }: AdaptedSites, sources: DataSources): TemplateData {
@@ -156,7 +165,7 @@ function describe({ sites, global, removesAliases }: AdaptedSites, sources: Data
       return listGrpcSites().some(({ host }) => host === '' || saveTable === undefined);
     },
     get routeMap() {
-      return saveTable?.(formatRouteMap(sites), 'map') ?? '';
+      return saveTable?.(formatRouteMap(sites), ROUTE_TABLE_EXTENSION) ?? '';
     },
     get liveMap() {
       const text = formatSplitEntries(sites.filter(hasCanaries), settings) + formatMaintenanceEntries(sites);

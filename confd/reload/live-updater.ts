@@ -1,8 +1,7 @@
-/** Applies the server changes in a rewritten file to the running HAProxy. */
+/** Applies the changes in a rewritten file to the running HAProxy. */
 import { type Logger, toErrorMessage } from '../../lib/log/log.ts';
 import type { RendererHooks } from '../events.ts';
-import { planChanges } from './haproxy/changes.ts';
-import { extractLiveTable } from './haproxy/live-table.ts';
+import { planUpdate } from './haproxy/changes.ts';
 import { HaproxyRuntime } from './haproxy/runtime.ts';
 import { type RedactionPolicy, redactOutput } from './redact-output.ts';
 
@@ -41,17 +40,18 @@ export class LiveUpdater {
   async #apply(runtime: HaproxyRuntime, file: ChangedFile): Promise<boolean> {
     const { log, hooks } = this.#settings;
     const { dest } = file;
+    const needsReload = (reason: string): false => {
+      log.info({ dest, reason: redactOutput(reason, this.#settings) }, 'HAProxy needs a reload');
+      return false;
+    };
     try {
       const { before, after } = await file.readVersions();
       if (before === undefined || after === undefined) return false;
-      const [old, desired] = [extractLiveTable(before), extractLiveTable(after)];
-      const changes = planChanges(old.rest, desired.rest);
-      if (typeof changes === 'string') {
-        log.info({ dest, reason: redactOutput(changes, this.#settings) }, 'HAProxy needs a reload');
-        return false;
-      }
-      await runtime.apply(changes, desired.path === old.path ? undefined : desired.path);
-      log.info({ dest, servers: changes.length }, 'updated HAProxy servers without a reload');
+      const update = planUpdate(before, after);
+      if (typeof update === 'string') return needsReload(update);
+      const obstacle = await runtime.apply(update);
+      if (obstacle !== undefined) return needsReload(obstacle);
+      log.info({ dest, servers: update.servers.length }, 'updated HAProxy servers without a reload');
       hooks.onLiveChange?.(dest);
       return true;
     } catch (error) {

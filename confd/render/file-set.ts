@@ -283,7 +283,8 @@ export class FileSet {
   async #checkInPlace(changes: readonly Change[]): Promise<FileFailure | undefined> {
     const { checkCommand, checkTimeoutMs } = this.#resource;
     const { applySlots, log } = this.#settings;
-    if (checkCommand !== undefined && this.#needsMarkers) {
+    const isValid = changes.length === 1 && changes[0]!.unit.isKnownValid(changes[0]!.output, checkCommand);
+    if (checkCommand !== undefined && this.#needsMarkers && !isValid) {
       const unredacted = await applySlots.run(() => runCommand(checkCommand, checkTimeoutMs, this.#signal));
       const result = redactResult(unredacted, this.#settings);
       for (const unit of this.units) unit.history.recordCheck();

@@ -1,4 +1,5 @@
 /** One target: its latest output, what is on disk, and what the service has loaded. file-set.ts changes its file. */
+import type { Command } from '../../lib/process/command.ts';
 import type { Failure, FailureStage } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
@@ -198,6 +199,14 @@ export class RenderUnit implements KeyReader {
     this.failures.fail(stage, error);
   }
 
+  /** Whether the output can skip a check, because the service runs a version that differs only in validated parts. */
+  isKnownValid({ template, content }: Output, checkCommand: Command | undefined): boolean {
+    const { loaded } = this;
+    if (checkCommand === undefined || content === undefined || loaded?.content === undefined) return false;
+    if (this.failed || !this.isConfirmed || loaded.template !== template) return false;
+    return template?.staysValid?.(loaded.content, content, checkCommand) ?? false;
+  }
+
   /** Stages and checks an output. Resolves with undefined if the disk need not be read. Rejects if it is unusable. */
   async stage(output: Output, isEdit: boolean, signal: AbortSignal): Promise<StagedFile | undefined> {
     const { onOutput } = this.#settings;
@@ -208,7 +217,8 @@ export class RenderUnit implements KeyReader {
     this.#mustCompare = false;
     let file: StagedFile | undefined;
     try {
-      file = await this.file.stage(output, isEdit, signal);
+      const isValid = this.isKnownValid(output, this.resource.checkCommand);
+      file = await this.file.stage(output, { isRisky: isEdit, isValid }, signal);
     } finally {
       // Even if this output is never written, the report says that the file differs until the next comparison.
       this.#mustCompare ||= !file?.current.inSync;

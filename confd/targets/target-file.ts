@@ -106,6 +106,13 @@ export interface StagedFile {
   readonly unproven: boolean;
 }
 
+interface StageOptions {
+  /** The previous version is always kept. */
+  readonly isRisky: boolean;
+  /** `check_cmd` is skipped. */
+  readonly isValid: boolean;
+}
+
 interface Markers {
   readonly isPending: boolean;
   readonly isUnchecked: boolean;
@@ -164,9 +171,13 @@ export class TargetFile {
 
   /**
    * Compares the target with the desired content, and stages and checks the content if they differ. Throws a CheckError
-   * or GuardError if it must not be used. If `isRisky` is set, the previous version is always kept.
+   * or GuardError if it must not be used.
    */
-  async stage(wanted: Partial<FileContent>, isRisky: boolean, signal: AbortSignal): Promise<StagedFile> {
+  async stage(
+    wanted: Partial<FileContent>,
+    { isRisky, isValid }: StageOptions,
+    signal: AbortSignal,
+  ): Promise<StagedFile> {
     const { content, sealed, outside } = wanted;
     const { mode, uid, gid } = this.#resource;
     const { noop, syncOnly, keepStageFile, log } = this.#settings;
@@ -221,7 +232,7 @@ export class TargetFile {
       return { ...file, path };
     }
     try {
-      if (!syncOnly && this.#resource.checkCommand !== undefined) {
+      if (!syncOnly && !isValid && this.#resource.checkCommand !== undefined) {
         await checkFile(this.#resource, path, this.#settings, signal).finally(() => this.#history.recordCheck());
       }
       signal.throwIfAborted();

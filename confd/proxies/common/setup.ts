@@ -73,6 +73,8 @@ export interface ProxyDefinition {
   readonly findOptionFault?: (files: OptionFiles) => string | undefined;
   /** Whether the template can split the requests during a canary analysis. */
   canSplit?(options: TemplateOptions): boolean;
+  /** See validated-text.ts. */
+  readonly validatedText?: RegExp;
   /** Explains why the proxy cannot serve TCP routes. */
   findTcpObstacle?(options: TemplateOptions): string | undefined;
   /** Names what this build lacks for `--trusted-proxies` and `--proxy-protocol-from`. */

@@ -56,7 +56,7 @@ export function findBlocker({ blocked, spares }: Includes, host: string, route: 
 export function applyIncludes(sites: readonly RoutedSite[], files: Includes): ProxySite[] {
   const { texts, blocked } = files;
   const named = listHostIncludes([...texts.keys(), ...blocked]);
-  return addSites(sites, named).map((site, index) => {
+  return addSites(sites, named).map((site, index, { length }) => {
     const own = named.length === 0 ? [] : listIncludeNames(site.host);
     const hasOwnInclude = own.some((name) => texts.has(name) || blocked.has(name));
     const routes = dropShadowed(site.routes).map((route) => {
@@ -68,7 +68,8 @@ export function applyIncludes(sites: readonly RoutedSite[], files: Includes): Pr
     const includes = [ALL_HOSTS, ...own].flatMap((name) => texts.get(name) ?? []);
     // Spreading the site would take several times as long.
     const { host, pattern, exact, certificate, digest, routesDigest } = site;
-    const [key, guards] = [host || `:${index}`, listGuards({ routes })];
+    // Sites without a host come last, so counting from the end keeps their keys when a host is added.
+    const [key, guards] = [host || `:${length - index}`, listGuards({ routes })];
     return { host, pattern, exact, certificate, digest, routesDigest, routes, key, includes, guards };
   });
 }

@@ -64,8 +64,9 @@ export interface AccessLog {
   readonly frontendRules: string;
   /** Precedes a backend's other rules. The dot is the route. */
   readonly routeRule: string;
-  /** These follow the include files, which may set the header in their own way. */
-  readonly backendRules: string;
+  /** These surround a backend's include files, which may set the header in their own way. */
+  readonly beforeIncludes: string;
+  readonly afterIncludes: string;
 }
 
 export function formatAccessLog(options: TemplateOptions): AccessLog {
@@ -81,13 +82,14 @@ export function formatAccessLog(options: TemplateOptions): AccessLog {
     frontendRules: `${isJson ? captures : ''}
   http-request set-var(txn.request_id) uuid()
   ${ADOPT_ID}
-  http-request ${SET_HEADER} if ${HAS_HEADER}
+  http-request set-var(txn.sent_id) int(1) if ${HAS_HEADER}
+  http-request ${SET_HEADER}
   http-after-response ${SET_HEADER} if { ${ID} -m found } !{ res.fhdr(${REQUEST_ID_HEADER}) -m found }`,
     routeRule: isJson ? '\n  http-request set-var(txn.route) str({{.Name}})' : '',
-    backendRules: `
-{{- if and $ (or $site.Includes (and $options $options.Includes))}}
+    beforeIncludes: `
+  http-request del-header ${REQUEST_ID_HEADER} unless { var(txn.sent_id) -m found }`,
+    afterIncludes: `
   ${ADOPT_ID}
-{{- end}}
   http-request ${SET_HEADER} if { ${ID} -m found } !${HAS_HEADER}`,
   };
 }

@@ -42,6 +42,3 @@ ${(['threshold', 'count', 'token'] as const).map((name) => `  http-request set-v
   http-request set-var(txn.canary) '${readField('backend')},concat(/,txn.split_pick),map_str("{{.}}")' if picked
   http-after-response add-header Set-Cookie "%[${readField('cookie')}]=%[var(txn.split_token)]; ${PIN_ATTRIBUTES}" if split { srv_name,field(1,_) -m end ${CANARY_SUFFIX} } { status lt 500 } { res.hdr(content-type) -m beg -i text/html }
   http-after-response add-header Set-Cookie "%[${readField('cookie')}]=; ${UNPIN_ATTRIBUTES}" if picked { status ge 500 }`;
-
-/** For each backend. */
-export const USE_CANARY = '\n  use-server %[var(txn.canary)] if { var(txn.canary) -m found }';

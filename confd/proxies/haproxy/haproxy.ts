@@ -1,13 +1,16 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { ROUTE_DEFAULTS } from '../../reload/haproxy/dynamic-backends.ts';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile, resolveSocket } from '../common/setup.ts';
 import { findBoundaryFault } from '../includes/boundary.ts';
 import { checkHaproxyBoundary } from './boundary.ts';
 import { findOptionFault } from './option-faults.ts';
-import { DEBIAN_SOCKET, formatHaproxyTemplate } from './template.ts';
+import { DEBIAN_SOCKET, formatHaproxyTemplate, VALIDATED_TEXT } from './template.ts';
 
 /** Other distributions do not create Debian's directory, and HAProxy does not start without its socket. */
 const FALLBACK_SOCKET = '/var/lib/haproxy/admin.sock';
+
+const DEFAULTS_HEADER = new RegExp(`\\ndefaults(?: ${ROUTE_DEFAULTS})?\\n`);
 
 function describeFields(program: string, pidFile: string, socket: string): ResourceFields {
   return {
@@ -27,7 +30,8 @@ export const haproxy: ProxyDefinition = {
   findIncludeFault: (texts) => findBoundaryFault(texts, checkHaproxyBoundary),
   findOptionFault,
   canSplit: () => true,
-  removeListeners: (config) => config.slice(0, config.indexOf('\ndefaults\n')),
+  validatedText: VALIDATED_TEXT,
+  removeListeners: (config) => config.slice(0, config.search(DEFAULTS_HEADER)),
 
   describePackaged() {
     const isDebian = existsSync(dirname(DEBIAN_SOCKET));

@@ -18,14 +18,15 @@ const HTTP2 = ' [alpn h2,http/1.1]';
 
 /**
  * Maps each site's key to its digest, and `/KEY/PATH/` to the backend. HAProxy selects the longest matching path. `+KEY`
- * marks a site that has a certificate.
+ * marks a site that has a certificate. A site's key comes last, because it makes HAProxy use the site's other entries.
  */
 export function formatRouteMap(sites: readonly ProxySite[]): string {
   let text = '';
   for (const site of sites) {
     const { key, routesDigest, routes, certificate } = site;
-    text += `${key} ${routesDigest}\n${certificate && `+${key} 1\n`}${formatGuards(site)}`;
+    text += `${certificate && `+${key} 1\n`}${formatGuards(site)}`;
     for (const { path, upstream } of routes) text += `/${key}${path === '/' ? '' : path}/ ${upstream}\n`;
+    text += `${key} ${routesDigest}\n`;
   }
   return text;
 }
@@ -78,8 +79,8 @@ export function formatCertificateList(
 }
 
 /**
- * Returns the path for a table of the configuration `dest`. It is named after its content, so that a change reloads
- * HAProxy, and a restored configuration finds its own tables.
+ * Returns the path for a table of the configuration `dest`. It is named after its content, so that the configuration
+ * changes with it, and a restored configuration finds its own tables.
  */
 export function resolveLookupFile(dest: string, text: string, extension: string): string {
   const digest = createHash('sha256').update(text).digest('hex').slice(0, 32);

@@ -1,5 +1,7 @@
 /** The built-in template for HAProxy, which is its whole configuration. */
 import { DOT_SEGMENT, UNREADABLE_PATH } from '../../../model/routes/path-patterns.ts';
+import { CANARY_SELECTION, ROUTE_DEFAULTS } from '../../reload/haproxy/dynamic-backends.ts';
+import { TABLE_NAME } from '../../reload/haproxy/live-tables.ts';
 import { PROBE_HEADER } from '../../routes/route-probe.ts';
 import { isAtLeast } from '../common/build.ts';
 import { ACME_PATTERN, TOKEN_PATTERN, VALIDATION_PATHS } from '../common/challenge.ts';
@@ -15,8 +17,9 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { ENDPOINT, joinPatterns } from '../common/validated-text.ts';
 import { formatAccessLog, LINE_CHARS_MAX } from './access-log.ts';
-import { CANARY_RULES, USE_CANARY } from './canary.ts';
+import { CANARY_RULES } from './canary.ts';
 import { DESCRIPTORS_MAX } from './connection-limit.ts';
 import { type FreshConnections, formatFreshConnections } from './fresh-connections.ts';
 import { formatBind, formatProxyProtocol, listRangeLines } from './listeners.ts';
@@ -116,6 +119,15 @@ const GUARDS = String.raw`
   http-request deny deny_status 400 if { var(txn.site) -m str {{$site.Key}} } { var(txn.path) -m reg -i '^{{.LoosePattern}}' } !{ path,concat(/) -m beg {{.Path}}/ }
 {{- end}}{{end}}{{end}}{{end}}{{end}}{{end}}`;
 
+const PLAIN_SERVER = String.raw`\n  server [\w.:-]+ ${ENDPOINT} weight \d+(?: check)?(?: backup)?(?=\n)`;
+
+/** A backend with nothing but servers, a server without a route's options, and the name of a map. */
+export const VALIDATED_TEXT = joinPatterns(
+  String.raw`\nbackend [\w.:-]+\n  ${RegExp.escape(CANARY_SELECTION)}(?:${PLAIN_SERVER})*\n(?! )`,
+  PLAIN_SERVER,
+  TABLE_NAME,
+);
+
 export function formatHaproxyTemplate(options: TemplateOptions): string {
   const { httpPort, httpsPort, oldWorkerTimeoutMs, build, socket = DEBIAN_SOCKET } = options;
   const since = (version: string, line: string): string => (isAtLeast(build, version) ? `\n  ${line}` : '');
@@ -167,7 +179,7 @@ global
 {{- else}}${skipClientCas}
 {{- end}}
 
-defaults
+defaults${isAtLeast(build, '3.4') ? ` ${ROUTE_DEFAULTS}` : ''}
   mode http
   log global
   option httplog
@@ -256,10 +268,11 @@ backend {{.Upstream}}${accessLog.routeRule}
 {{- /* The frontend matched the decoded path with its slashes merged. The raw path must match too. */}}
   http-request deny deny_status 400 unless { path,concat(/) -m beg {{.Path}}/ }
 {{- end}}
-{{- if $}}{{range $site.Includes}}
+{{- $options := and $ .Options}}
+{{- $hasIncludes := and $ (or $site.Includes (and $options $options.Includes))}}
+{{- if $hasIncludes}}${accessLog.beforeIncludes}{{range $site.Includes}}
 ${fresh.include}
 {{- end}}{{end}}
-{{- $options := and $ .Options}}
 {{- with $options}}{{range .Includes}}
 ${fresh.include}
 {{- end}}
@@ -269,7 +282,8 @@ ${fresh.include}
 {{- end}}
 {{- with .Cookie}}
   cookie {{.}} insert indirect nocache httponly
-{{- end}}{{end}}${accessLog.backendRules}
+{{- end}}{{end}}
+{{- if $hasIncludes}}${accessLog.afterIncludes}{{end}}
 {{- with .Redirect}}
   http-request redirect code 308 prefix %[var(txn.scheme)]://{{.}}:%[req.fhdr(host),field(2,:)] if { req.fhdr(host) -m reg ':[0-9]+$' }
   http-request redirect code 308 prefix %[var(txn.scheme)]://{{.}}
@@ -278,7 +292,8 @@ ${fresh.include}
   http-request replace-path ^{{.Pattern}}/?(.*) /\\1
   http-request set-header X-Forwarded-Prefix {{.Path}}
 {{- end}}
-{{- if $}}${USE_CANARY}{{end}}
+{{- if $}}
+  ${CANARY_SELECTION}{{end}}
 {{- with and $ .Canary}}${formatServers('.Baseline')}${formatServers('.Servers', true)}
 {{- else}}${formatServers('.Servers')}{{end}}
 {{end}}{{end}}{{end}}${formatTcpSections(options)}

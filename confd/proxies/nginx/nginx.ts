@@ -6,7 +6,7 @@ import { findIncludeFault, findOptionFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
 import { canDefineMaps } from './request-id.ts';
 import { findTcpObstacle } from './tcp-routes.ts';
-import { formatNginxTemplate, hasMaps } from './template.ts';
+import { formatNginxTemplate, hasMaps, VALIDATED_TEXT } from './template.ts';
 
 function formatCommand(build: ProxyBuild, runDir: string, tempDir = runDir): string[] {
   const log = isAtLeast(build, '1.19.5') ? ['-e', 'stderr'] : [];
@@ -21,6 +21,7 @@ export const nginx: ProxyDefinition = {
   findIncludeFault,
   findOptionFault,
   findTcpObstacle,
+  validatedText: VALIDATED_TEXT,
   canSplit: ({ build, standalone }) =>
     hasMaps(build) && (standalone !== undefined || canDefineMaps(readFileOrEmpty(MAIN_FILE))),
   findTrustRequirement: ({ details }) =>

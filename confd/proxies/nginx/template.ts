@@ -17,6 +17,7 @@ import {
   toSeconds,
   VALID_HOST,
 } from '../common/setup.ts';
+import { ENDPOINT, joinPatterns } from '../common/validated-text.ts';
 import { formatLogFormat, formatLogMaps } from './access-log.ts';
 import { CHOOSE_COOKIE, CHOOSE_SIDE, formatSides } from './canary.ts';
 import { IDLE_TIMEOUT } from './connection-pools.ts';
@@ -57,6 +58,20 @@ const DEFAULTS = [
 const HTTP2_DEFAULTS = ['http2_body_preread_size 256k'];
 /** Before 1.19.7, HTTP/2 has its own, smaller limits. */
 const OLD_HTTP2_DEFAULTS = ['http2_max_field_size 16k', 'http2_max_header_size 64k'];
+
+/** Each list of digests must fit in a word, which nginx limits to 4 KiB. */
+const DIGESTS_PER_LIST = 12;
+
+const SERVER = String.raw`\n  server ${ENDPOINT} weight=[1-9][\w= ]*;`;
+
+/** An upstream, a server, the hosts of a `server` block, their digests, and a route without a path or options. */
+export const VALIDATED_TEXT = joinPatterns(
+  String.raw`\nupstream [\da-f]{24}\.[\w.:-]+ \{(?:${SERVER})+(?:\n  keepalive .*)?\n\}`,
+  SERVER,
+  String.raw`\n  server_name ~.*`,
+  String.raw`\n  set \$roster_key "\$roster_probe .*\n.*`,
+  String.raw`\n  if \(\$roster_site = .* set \$roster_location @(?:503; \}|([\w.:-]+); \}\n  location @\1 \{ proxy_next.*\n.*)`,
+);
 
 export const hasMaps = ({ details }: ProxyBuild): boolean => !details.includes('--without-http_map_module');
 
@@ -206,6 +221,10 @@ ${formatStreamModule(options)}${formatMainStart(options)}
 
 {{- $buffered := "${formatBuffering('@retry')}"}}
 
+{{- define "probe"}}";
+  if ($roster_key ~ "^(@\\S*)(?= ).* \\1=(?<roster_digest>\\w+)") { return 200 $roster_digest; }
+{{- end}}
+
 {{- define "upstream"}}
 {{- range .Servers}}
   server {{.Endpoint}} weight={{.Weight}} max_fails=3 fail_timeout=2s;
@@ -286,8 +305,11 @@ server {
 {{- template "guards" $}}
   if ($http_cdn_loop ~ "${LOOP}") { return 508; }
 {{- /* Lets the renderer confirm the routes. Add your own rules, such as redirects, after these. */}}
-{{- range $sites}}
-  if ($roster_probe = "@{{.Host}}") { return 200 {{.Digest}}; }
+{{- /* Each "if" costs as much memory and loading time as a location, so the sites share them. */}}
+{{- $last := sub (len $sites) 1}}
+{{- range $at, $_ := $sites}}{{if eq (mod $at ${DIGESTS_PER_LIST}) 0}}
+  set $roster_key "$roster_probe{{end}} @{{.Host}}={{.Digest}}
+{{- if eq (mod $at ${DIGESTS_PER_LIST}) ${DIGESTS_PER_LIST - 1}}}{{template "probe"}}{{else if eq $at $last}}{{template "probe"}}{{end}}
 {{- end}}
 {{- /* Without a pool, the instance is asked to close first, because that side's port stays blocked for a minute. */}}
   set $roster_connection {{if and $ $.PoolSize}}""{{else}}close{{end}};

@@ -1,5 +1,7 @@
-/** Compares two HAProxy configurations and finds the runtime server changes that are equivalent to a reload. */
-import { differsInSetting, type HaproxyBackend, parseConfiguration } from './config.ts';
+/** Compares two HAProxy configurations and finds the runtime changes that are equivalent to a reload. */
+import { type HaproxyBackend, parseSection, type Section, splitSections } from './config.ts';
+import { parseDynamicBackend } from './dynamic-backends.ts';
+import { listTableChanges, omitTableNames, type TableChange } from './live-tables.ts';
 import { canBeAdded, type HaproxyServer, haveSameAddress, haveSameOptions } from './server.ts';
 
 export interface ServerChange {
@@ -11,21 +13,44 @@ export interface ServerChange {
   readonly server: HaproxyServer;
 }
 
+export interface Update {
+  /** Includes the servers of added backends. */
+  readonly servers: readonly ServerChange[];
+  readonly addedBackends: readonly string[];
+  readonly tables: readonly TableChange[];
+}
+
 const SETTING_CHANGED = 'a setting changed, or a server with unsupported settings';
 
-/** Returns the changes, or the reason why HAProxy needs a reload. */
-export function planChanges(before: string, after: string): ServerChange[] | string {
-  if (differsInSetting(before, after)) return SETTING_CHANGED;
-  const [old, desired] = [parseConfiguration(before), parseConfiguration(after)];
+/** Returns the update, or the reason why HAProxy needs a reload. */
+export function planUpdate(before: string, after: string): Update | string {
+  const [old, desired] = [splitSections(omitTableNames(before)), splitSections(omitTableNames(after))];
   if (old === undefined || desired === undefined) return 'the file uses syntax that runtime updates do not support';
-  if (old.structure !== desired.structure) return SETTING_CHANGED;
-  const changes: ServerChange[] = [];
-  for (const [name, backend] of desired.backends) {
-    const planned = planBackend(old.backends.get(name)!, backend);
-    if (typeof planned === 'string') return planned;
-    for (const change of planned) changes.push(change);
+  const oldNames = new Set(old.map(({ kind, name }) => (kind === 'backend' ? name : '')));
+  const { added = [], kept = [] } = Object.groupBy(desired, ({ kind, name }) =>
+    kind === 'backend' && !oldNames.has(name) ? 'added' : 'kept',
+  );
+  if (old.length !== kept.length) return SETTING_CHANGED;
+  const plans: (ServerChange[] | string)[] = added.map(planAddedBackend);
+  for (const [at, section] of kept.entries()) {
+    if (section.text === old[at]!.text) continue;
+    const [earlier, later] = [parseSection(old[at]!), parseSection(section)];
+    if (earlier.structure.join('\n') !== later.structure.join('\n')) return SETTING_CHANGED;
+    if (earlier.backend && later.backend) plans.push(planBackend(earlier.backend, later.backend));
   }
-  return changes;
+  return (
+    plans.find((plan) => typeof plan === 'string') ?? {
+      servers: (plans as ServerChange[][]).flat(),
+      addedBackends: added.map(({ name }) => name),
+      tables: listTableChanges(before, after),
+    }
+  );
+}
+
+function planAddedBackend(section: Section): ServerChange[] | string {
+  const backend = parseDynamicBackend(section);
+  if (backend === undefined) return `the backend ${section.name} cannot be added at runtime`;
+  return planBackend({ ...backend, servers: new Map(), rankedBackups: [] }, backend);
 }
 
 function planBackend(old: HaproxyBackend, desired: HaproxyBackend): ServerChange[] | string {

@@ -20,14 +20,26 @@ export interface HaproxyBackend {
   readonly algorithm: string | undefined;
 }
 
-interface Configuration {
-  /** All lines except the server lines parsed into `backends`. */
-  readonly structure: string;
-  readonly backends: ReadonlyMap<string, HaproxyBackend>;
+/** A section's lines are parsed only on demand, because a change leaves most of them as they were. */
+export interface Section {
+  /** Empty for the text before the first section. */
+  readonly kind: string;
+  readonly name: string;
+  readonly text: string;
+  /** What a section with servers inherits. */
+  readonly defaults?: Readonly<Settings>;
+}
+
+interface ParsedSection {
+  /** All lines except those of the backend's servers. */
+  readonly structure: readonly string[];
+  readonly backend?: HaproxyBackend;
 }
 
 /** The settings that a section inherits from `defaults`. */
 interface Settings {
+  /** The name of the `defaults` section. */
+  origin: string;
   isSupported: boolean;
   isHttp: boolean;
   algorithm?: string;
@@ -40,12 +52,8 @@ interface Line {
   readonly words: readonly string[];
 }
 
-interface Section {
-  readonly header: Line;
-  readonly lines: Line[];
-}
-
 const BUILT_IN_SETTINGS: Readonly<Settings> = {
+  origin: '',
   isSupported: true,
   isHttp: false,
   usesAllBackups: false,
@@ -59,72 +67,67 @@ const PROXY_SECTIONS = new Set(['defaults', 'backend', 'listen']);
  */
 const PLAIN_WORD = /^[\w.:,+=/@*!()[\]-]+$/;
 
+const SECTION_START = new RegExp(
+  String.raw`\n(?=[ \t\r]*(?:${[...PROXY_SECTIONS, ...OTHER_SECTIONS].join('|')})(?![^ \t\r\n#]))`,
+);
+/** A conditional (`.if`), or a quoted or variable keyword, could hide a section header. */
+const OPAQUE_KEYWORD = /\n[ \t\r]*(?!\w[\w.-]*(?![^ \t\r\n#]))[^ \t\r\n#]/;
+const TLS_DEFAULT = /\n[ \t\r]*(?:ssl-default-server-|ca-base|crt-base)/;
+
 /** Returns undefined if even the section boundaries cannot be determined reliably. */
-export function parseConfiguration(text: string): Configuration | undefined {
-  const lines = splitLines(text);
-  const sections = splitSections(lines);
-  if (sections === undefined || hasLateTlsDefaults(lines)) return undefined;
-  if (lines.some((line) => LOAD_TIME_FETCHES.test(line.text))) return undefined;
-  const backends = new Map<string, HaproxyBackend>();
-  const parsed = new Set<Line>();
+export function splitSections(config: string): Section[] | undefined {
+  if (OPAQUE_KEYWORD.test(`\n${config}`) || readsLoadTimeValues(config)) return undefined;
+  const [start = '', ...texts] = `\n${config}`.split(SECTION_START);
+  const sections: Section[] = [{ kind: '', name: '', text: start }];
+  const backendNames = new Set<string>();
   const namedDefaults = new Map<string, Readonly<Settings>>();
   // A file that starts with a backend is one of several, and inherits its defaults from another file.
-  let lastDefaults = sections[0]?.header.words[0] === 'global' ? BUILT_IN_SETTINGS : UNKNOWN_SETTINGS;
-  for (const { header, lines: body } of sections) {
+  let lastDefaults = texts[0]?.trimStart().startsWith('global') ? BUILT_IN_SETTINGS : UNKNOWN_SETTINGS;
+  for (const text of texts) {
+    const header = parseLine(text.split('\n', 1)[0]!)!;
     const { kind, name, from } = parseHeader(header);
-    if (!PROXY_SECTIONS.has(kind)) continue;
+    if (!PROXY_SECTIONS.has(kind)) {
+      // Global TLS settings do not apply to servers declared above them, but do apply to every server added at runtime.
+      if (backendNames.size + namedDefaults.size > 0 && TLS_DEFAULT.test(text)) return undefined;
+      sections.push({ kind, name, text });
+      continue;
+    }
+    if (!arePlainWords(header.words)) return undefined;
     const implicit = kind === 'defaults' ? BUILT_IN_SETTINGS : lastDefaults;
-    const settings = { ...(from === undefined ? implicit : (namedDefaults.get(from) ?? UNKNOWN_SETTINGS)) };
+    const defaults = from === undefined ? implicit : (namedDefaults.get(from) ?? UNKNOWN_SETTINGS);
     if (kind === 'defaults') {
-      for (const { words } of body) applyDirective(settings, words);
+      const settings = { ...defaults, origin: name };
+      for (const { words } of splitLines(text).slice(1)) applyDirective(settings, words);
       lastDefaults = settings;
       namedDefaults.set(name, namedDefaults.has(name) ? UNKNOWN_SETTINGS : settings);
-    } else if (backends.has(name)) return undefined;
-    else backends.set(name, parseBackend(name, body, settings, parsed));
-  }
-  const structure = lines.flatMap((line) => (parsed.has(line) ? [] : [line.text])).join('\n');
-  return { structure, backends };
-}
-
-/**
- * Whether the first difference is between two lines that declare no server. This is a shortcut, because parsing
- * thousands of backends would delay the reload.
- */
-export function differsInSetting(before: string, after: string): boolean {
-  let at = 0;
-  while (at < before.length && before[at] === after[at]) at++;
-  const start = before.slice(0, at).lastIndexOf('\n') + 1;
-  const [old, desired] = [before, after].map((text) => splitLines(text.slice(start).split('\n', 1)[0]!)[0]);
-  const isSetting = (line: Line | undefined): boolean => line !== undefined && line.words[0] !== 'server';
-  return isSetting(old) && isSetting(desired) && old?.text !== desired?.text;
-}
-
-function splitLines(text: string): Line[] {
-  return text.split('\n').flatMap((raw) => {
-    // After a quote or backslash, `#` may not start a comment.
-    const code = /^([^"'\\#]*)#/.exec(raw)?.[1] ?? raw;
-    const words = code.match(/[^ \t\r]+/g);
-    return words === null ? [] : [{ text: code.trim(), words }];
-  });
-}
-
-function splitSections(lines: readonly Line[]): Section[] | undefined {
-  const sections: Section[] = [];
-  for (const line of lines) {
-    const keyword = line.words[0]!;
-    // A conditional (`.if`), or a quoted or variable keyword, could hide a section header.
-    if (!/^\w[\w.-]*$/.test(keyword)) return undefined;
-    if (PROXY_SECTIONS.has(keyword) && !arePlainWords(line.words)) return undefined;
-    if (PROXY_SECTIONS.has(keyword) || OTHER_SECTIONS.has(keyword)) sections.push({ header: line, lines: [] });
-    else sections.at(-1)?.lines.push(line);
+      sections.push({ kind, name, text });
+    } else if (backendNames.has(name)) return undefined;
+    else {
+      backendNames.add(name);
+      sections.push({ kind, name, text, defaults });
+    }
   }
   return sections;
 }
 
-/** Global TLS settings do not apply to servers declared above them, but do apply to every server added at runtime. */
-function hasLateTlsDefaults(lines: readonly Line[]): boolean {
-  const firstProxy = lines.findIndex(({ words }) => PROXY_SECTIONS.has(words[0]!));
-  return lines.slice(firstProxy).some(({ text }) => /^(?:ssl-default-server-|ca-base|crt-base)/.test(text));
+export function parseSection({ name, text, defaults }: Section): ParsedSection {
+  const lines = splitLines(text);
+  const parsed = new Set<Line>();
+  const backend = defaults && parseBackend(name, lines.slice(1), { ...defaults }, parsed);
+  return { structure: lines.flatMap((line) => (parsed.has(line) ? [] : line.text)), ...(backend && { backend }) };
+}
+
+/** The first test is much faster, but also matches comments. */
+const readsLoadTimeValues = (config: string): boolean =>
+  LOAD_TIME_FETCHES.test(config) && splitLines(config).some(({ text }) => LOAD_TIME_FETCHES.test(text));
+
+const splitLines = (text: string): Line[] => text.split('\n').flatMap((raw) => parseLine(raw) ?? []);
+
+function parseLine(raw: string): Line | undefined {
+  // After a quote or backslash, `#` may not start a comment.
+  const code = /^([^"'\\#]*)#/.exec(raw)?.[1] ?? raw;
+  const words = code.match(/[^ \t\r]+/g);
+  return words === null ? undefined : { text: code.trim(), words };
 }
 
 /** `KIND [NAME] [from DEFAULTS]` */

@@ -1,17 +1,11 @@
-/** Applies server changes to a running HAProxy through its runtime socket. */
-import type { ServerChange } from './changes.ts';
-import { loadLiveTable } from './live-table.ts';
+/** Applies changes to a running HAProxy through its runtime socket. */
+import type { ServerChange, Update } from './changes.ts';
+import { addBackends, findAddedBackend } from './dynamic-backends.ts';
+import { loadTable } from './live-tables.ts';
 import { formatServer, type HaproxyServer, haveSameAddress, haveSameOptions } from './server.ts';
-import { HaproxySession } from './session.ts';
+import { buildSilentStep, HaproxySession, runSteps, type Step } from './session.ts';
 import { isSameWorker, readWorker, waitForWorker } from './worker.ts';
 
-/** A command and the pattern that its response must match. */
-interface Step {
-  readonly command: string;
-  readonly wanted: RegExp;
-}
-
-const EMPTY_RESPONSE = /^$/;
 const DELETED_RESPONSE = /Server deleted|No such server/;
 const BUSY_RESPONSE = /still has connections/;
 const DELETED_OR_BUSY_RESPONSE = new RegExp(`${DELETED_RESPONSE.source}|${BUSY_RESPONSE.source}`);
@@ -35,14 +29,21 @@ export class HaproxyRuntime {
     this.#socketPath = socketPath;
   }
 
-  /** Adds servers before removing any, so that a backend is never empty. `liveTable` is the path of its new version, if any. */
-  async apply(changes: readonly ServerChange[], liveTable?: string): Promise<void> {
-    if (changes.length === 0 && liveTable === undefined) return;
-    const filterByKind = (kind: ServerChange['kind']) => changes.filter((change) => change.kind === kind);
+  /**
+   * Adds before it removes, so that a backend is never empty, and a table never names a missing one. Resolves with a reason if
+   * HAProxy needs a reload instead.
+   */
+  async apply({ servers, addedBackends, tables }: Update): Promise<string | undefined> {
+    if ([servers, addedBackends, tables].every(({ length }) => length === 0)) return undefined;
+    const filterByKind = (kind: ServerChange['kind']) => servers.filter((change) => change.kind === kind);
     const session = new HaproxySession(this.#socketPath);
     try {
       await session.open();
       const worker = await readWorker(session);
+      const backups = filterByKind('add').filter(({ server }) => server.options.has('backup'));
+      const added = await findAddedBackend(session, new Set(backups.map(({ backend }) => backend.name)));
+      if (added !== undefined) return `${added} was added at runtime, and gets its first canary`;
+      await addBackends(session, addedBackends);
       await this.#add(session, filterByKind('add'));
       await runSteps(session, [
         ...filterByKind('move').map(buildAddressStep),
@@ -50,13 +51,14 @@ export class HaproxyRuntime {
       ]);
       await resetHealth(session, filterByKind('move'));
       await verifyMoves(session, filterByKind('move'));
-      if (liveTable !== undefined) await loadLiveTable(session, liveTable);
+      for (const table of tables) await loadTable(session, table);
       await this.#deleteDrained(session);
       await this.#remove(session, filterByKind('remove'));
       // A reload in progress may have read the previous file. A reload that starts after this check reads the new file.
       if (!isSameWorker(worker, await waitForWorker(this.#socketPath, RELOAD_WAIT_MS))) {
         throw new Error('HAProxy was reloaded during the update');
       }
+      return undefined;
     } finally {
       session.close();
     }
@@ -106,18 +108,6 @@ export class HaproxyRuntime {
       throw new Error(`more than ${DRAINING_SERVERS_MAX} removed servers still have connections`);
     }
   }
-}
-
-async function runSteps(session: HaproxySession, steps: readonly Step[]): Promise<string[]> {
-  const responses = await session.run(steps.map(({ command }) => command));
-  for (const [index, { command, wanted }] of steps.entries()) {
-    if (!wanted.test(responses[index]!)) throw new Error(`${command}: ${responses[index]}`);
-  }
-  return responses;
-}
-
-function buildSilentStep(command: string): Step {
-  return { command, wanted: EMPTY_RESPONSE };
 }
 
 function buildAddStep({ id, server }: ServerChange, number: number | undefined): Step {

@@ -78,3 +78,19 @@ export class HaproxySession {
     if (this.#buffer.length > this.#responseCharsMax) this.#fail('the response is too large');
   }
 }
+
+/** A command and the pattern that its response must match. */
+export interface Step {
+  readonly command: string;
+  readonly wanted: RegExp;
+}
+
+export const buildSilentStep = (command: string): Step => ({ command, wanted: /^$/ });
+
+export async function runSteps(session: HaproxySession, steps: readonly Step[]): Promise<string[]> {
+  const responses = await session.run(steps.map(({ command }) => command));
+  for (const [index, { command, wanted }] of steps.entries()) {
+    if (!wanted.test(responses[index]!)) throw new Error(`${command}: ${responses[index]}`);
+  }
+  return responses;
+}

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { planChanges } from '../../../confd/reload/haproxy/changes.ts';
+import { planUpdate } from '../../../confd/reload/haproxy/changes.ts';
 import { HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { hasOpenssl, TestCa, TlsDirectory } from '../../server/transport/tls/certificate-authority.ts';
@@ -94,7 +94,7 @@ async function observe(haproxy: Haproxy, config: RandomConfig, upstreams: Upstre
 
 /** Returns false if the renderer would reload. */
 async function update(runtime: HaproxyRuntime, before: string, after: string): Promise<boolean> {
-  const changes = planChanges(before, after);
+  const changes = planUpdate(before, after);
   if (typeof changes === 'string') return false;
   try {
     await runtime.apply(changes);

@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished, type TestContext } from 'vitest';
-import { planChanges, type ServerChange } from '../../../confd/reload/haproxy/changes.ts';
+import { planUpdate, type Update } from '../../../confd/reload/haproxy/changes.ts';
 import { DRAINING_SERVERS_MAX, HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { BIND, GLOBAL_SECTION, Haproxy } from './process.ts';
 
-function plan(before: string, after: string): ServerChange[] {
-  const changes = planChanges(before, after);
+function plan(before: string, after: string): Update {
+  const changes = planUpdate(before, after);
   if (typeof changes === 'string') throw new Error(changes);
   return changes;
 }

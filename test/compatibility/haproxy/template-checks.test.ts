@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import { expect, it, onTestFinished, type TestContext } from 'vitest';
-import { planChanges, type ServerChange } from '../../../confd/reload/haproxy/changes.ts';
+import { planUpdate, type Update } from '../../../confd/reload/haproxy/changes.ts';
 import { HaproxyRuntime } from '../../../confd/reload/haproxy/runtime.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
@@ -26,8 +26,8 @@ async function start(context: TestContext) {
   await listen();
   const empty = `${GLOBAL_SECTION}${template.replace('bind :80', BIND)}  retries 0\n`;
   const haproxy = await Haproxy.start(requirePeers(context, 'haproxy').haproxy, empty);
-  const changes = planChanges(empty, `${empty}  server a 127.0.0.1:${port} check inter 1h\n`);
-  await new HaproxyRuntime(haproxy.socket).apply(changes as ServerChange[]);
+  const changes = planUpdate(empty, `${empty}  server a 127.0.0.1:${port} check inter 1h\n`);
+  await new HaproxyRuntime(haproxy.socket).apply(changes as Update);
   const readRow = async () => (await haproxy.queryTable('show stat web 4 -1', ','))[0]!;
   await expect.poll(readRow).toMatchObject({ check_status: 'L4OK' });
   const send = async (count: number) => {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { planChanges } from '../../../../confd/reload/haproxy/changes.ts';
+import { planUpdate } from '../../../../confd/reload/haproxy/changes.ts';
+import { CANARY_SELECTION, ROUTE_DEFAULTS } from '../../../../confd/reload/haproxy/dynamic-backends.ts';
 import { formatServer } from '../../../../confd/reload/haproxy/server.ts';
 
 const SERVER_A = 'server a 10.0.0.1:80';
@@ -10,15 +11,15 @@ const RELOAD_REASON = expect.any(String);
 
 /** Plans the change from `before` to `after`, each appended to `head`. */
 function plan(head: string, before: string, after: string): string[] | string {
-  const changes = planChanges(`${head}\n${before}\n`, `${head}\n${after}\n`);
-  return typeof changes === 'string' ? changes : changes.map(({ kind, id }) => `${kind} ${id}`);
+  const changes = planUpdate(`${head}\n${before}\n`, `${head}\n${after}\n`);
+  return typeof changes === 'string' ? changes : changes.servers.map(({ kind, id }) => `${kind} ${id}`);
 }
 
 /** Returns the arguments used to add a server, excluding the defaults that every server gets. */
 function formatAddedServer(head: string, options = ''): string {
-  const changes = planChanges(head, `${head}\n${SERVER_A} ${options}`);
+  const changes = planUpdate(head, `${head}\n${SERVER_A} ${options}`);
   if (typeof changes === 'string') throw new Error(changes);
-  return formatServer(changes[0]!.server).replace(/^.*pool-purge-delay 5s /, '');
+  return formatServer(changes.servers[0]!.server).replace(/^.*pool-purge-delay 5s /, '');
 }
 
 describe('an HAProxy configuration change', () => {
@@ -65,9 +66,9 @@ describe('an HAProxy configuration change', () => {
 
   it("falls back to the inherited weight when a server's own weight is removed", () => {
     const head = `${WEB_BACKEND}default-server weight 50\n`;
-    expect(planChanges(`${head}${SERVER_A} weight 2`, `${head}${SERVER_A}`)).toMatchObject([
-      { server: { weight: '50' } },
-    ]);
+    expect(planUpdate(`${head}${SERVER_A} weight 2`, `${head}${SERVER_A}`)).toMatchObject({
+      servers: [{ server: { weight: '50' } }],
+    });
   });
 
   it.each([
@@ -148,5 +149,35 @@ describe('an HAProxy configuration change', () => {
     ['an unsupported backend', 'balance first\nbackend db', '', SERVER_A, 'add db/a'],
   ])('does not require a reload despite %s', (_what, head, before, after, change) => {
     expect(plan(`${WEB_BACKEND}${head}`, before, after)).toEqual([change]);
+  });
+});
+
+describe("a route's backend", () => {
+  const formatFile = (defaults: string, table: string, backends: string): string =>
+    `global\ndefaults ${defaults}\nfrontend f\nuse_backend %[map("/roster-tables/${table.repeat(32)}.map")]\n${backends}backend z\n`;
+  const planRoute = (lines: string, defaults = ROUTE_DEFAULTS) => {
+    const [without, withRoute] = [formatFile(defaults, '0', ''), formatFile(defaults, '1', `backend new\n${lines}\n`)];
+    return [planUpdate(without, withRoute), planUpdate(withRoute, without)];
+  };
+
+  it('is added along with its servers and its entries in the table, but removed only by a reload', () => {
+    const [zeros, ones] = ['0', '1'].map((digit) => `/roster-tables/${digit.repeat(32)}.map`);
+    expect(planRoute(`${CANARY_SELECTION}\n${SERVER_A}`)).toMatchObject([
+      {
+        addedBackends: ['new'],
+        servers: [{ kind: 'add', id: 'new/a' }],
+        tables: [{ before: zeros, after: ones }],
+      },
+      RELOAD_REASON,
+    ]);
+  });
+
+  it.each([
+    ['a rule of its own', `http-request deny\n${CANARY_SELECTION}\n${SERVER_A}`, ROUTE_DEFAULTS],
+    ['a canary', `${CANARY_SELECTION}\n${SERVER_A}\n${SERVER_B} backup`, ROUTE_DEFAULTS],
+    ['a server with a hostname', `${CANARY_SELECTION}\nserver a web.example:80`, ROUTE_DEFAULTS],
+    ['the defaults of an earlier HAProxy', `${CANARY_SELECTION}\n${SERVER_A}`, ''],
+  ])('needs a reload if it has %s', (_what, lines, defaults) => {
+    expect(planRoute(lines, defaults)).toEqual([RELOAD_REASON, RELOAD_REASON]);
   });
 });
