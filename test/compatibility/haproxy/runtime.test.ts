@@ -108,7 +108,7 @@ it('spreads `balance random` over all added servers', async (context) => {
 it("adds a server to Debian's default configuration", (context) => {
   requirePeers(context, 'haproxy');
   const head = `${readFileSync('/etc/haproxy/haproxy.cfg', 'utf8')}\nbackend added\n\toption httpchk GET /health\n`;
-  expect(plan(head, `${head}\tserver a 10.0.0.1:80 check\n`)).toMatchObject([{ kind: 'add', id: 'added/a' }]);
+  expect(plan(head, `${head}\tserver a 10.0.0.1:80 check\n`).servers).toMatchObject([{ kind: 'add', id: 'added/a' }]);
 });
 
 it('requires a reload if too many removed servers still have connections', async () => {
