@@ -107,7 +107,8 @@ describe.each(selectBuilds([...DEBIAN_BUILDS, 'caddy-newest']))('%s', (peer, bui
     }
     expect(ids.size).toBe(cases.length);
     expect((await send('a.localhost', '/own')).returned).toEqual(['from-the-application']);
-    expect(balancer.log).not.toMatch(/\[warn\]|\[WARNING\].*config/);
+    // If it starts as root, HAProxy 3.4 also recommends a chroot.
+    expect(balancer.log).not.toMatch(/\[warn\]|\[WARNING\](?!.*'chroot').*config/);
   });
 
   it("keeps a client's ID only if it is safe to log", async () => {
