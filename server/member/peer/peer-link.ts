@@ -60,6 +60,8 @@ export class PeerLink {
   #consecutiveFailures = 0;
   #reportedFailure = '';
   #redialTimer: NodeJS.Timeout | undefined;
+  /** Whether the last dial failed, and the next has not begun. */
+  #isAwaitingRetry = false;
   #cancelDial: (() => void) | undefined;
   #socket: WebSocket | undefined;
   /** The socket underlying `#socket`. */
@@ -129,6 +131,14 @@ export class PeerLink {
   }
 
   /**
+   * Skips the backoff after a failed dial. The backoff after a lost connection remains, or two members that drop each
+   * other's connections would redial without pause.
+   */
+  retryNow(): void {
+    if (this.#isAwaitingRetry && this.#closePromise === undefined) this.#dial();
+  }
+
+  /**
    * Must be called every `pingIntervalMs`. Counts ticks rather than elapsed time, so that a pause in this process is
    * not mistaken for a peer failure.
    */
@@ -174,6 +184,7 @@ export class PeerLink {
 
   #dial(): void {
     clearTimeout(this.#redialTimer);
+    this.#isAwaitingRetry = false;
     this.#cancelDial?.();
     this.#url = this.#urls[this.#urlIndex % this.#urls.length] ?? '';
     const { identity, tls, limits, lane, to, getHandshakeInfo } = this.#options;
@@ -199,6 +210,7 @@ export class PeerLink {
     log[level]({ ...this.#logFields, url: this.#url, reason: failure.text }, 'cannot reach peer');
     const discarded = this.#queue.clear();
     if (discarded > 0) this.#recordLoss(discarded);
+    this.#isAwaitingRetry = true;
     this.#scheduleRedial(false);
     if (failure.exclusionReason !== undefined) onExcluded(failure.exclusionReason);
   }

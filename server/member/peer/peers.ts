@@ -96,6 +96,7 @@ export class Peers implements Transport {
       onAddress: (id, urls) => {
         if (this.#addresses.recordAnnouncement(id, urls, performance.now())) this.#connect();
       },
+      onConnect: (id) => this.#transport.retryNow(id),
       admission,
       members,
       version,

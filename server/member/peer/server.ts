@@ -41,6 +41,8 @@ export interface PeerServerOptions extends PeerHandlers {
    * interval.
    */
   readonly onAddress?: (id: bigint, peerUrls: readonly string[]) => void;
+  /** Called for each connection that is accepted. */
+  readonly onConnect?: (id: bigint) => void;
   /** Members with a different origin are rejected (see handshake.ts). */
   readonly origin?: () => string | undefined;
   readonly hasLiveLeader?: () => boolean;
@@ -228,6 +230,7 @@ export class PeerServer {
     this.#connections.set(key, connection);
     log.debug(fields, 'peer connected');
     this.#options.onAddress?.(connection.from, connection.peerUrls);
+    this.#options.onConnect?.(connection.from);
     connection.onClose(() => {
       if (this.#connections.get(key) === connection) this.#connections.delete(key);
       this.#pruneUnknownPeer(connection.from);

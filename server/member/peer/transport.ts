@@ -112,6 +112,13 @@ export class PeerTransport implements Transport {
     }
   }
 
+  /** Retries failed dials to a member that has just connected to this one, and is therefore running again. */
+  retryNow(id: bigint): void {
+    const peer = this.#peers.get(id);
+    peer?.stream.retryNow();
+    peer?.bulk.retryNow();
+  }
+
   /**
    * Never fails and never calls back synchronously. Messages that cannot be sent are lost, as {@link Transport} allows.
    */

@@ -116,6 +116,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
     origin: () => options.origin,
     hasLiveLeader: () => options.hasLeader === true,
     onAddress: (member, peerUrls) => announced.set(member, peerUrls),
+    onConnect: (member) => transport.retryNow(member),
     admission: options.admission ?? { admit: async () => ({}), confirms: () => false },
     members: options.members ?? (() => []),
     version: options.version ?? (() => buildVersions('3.7.0', '')),

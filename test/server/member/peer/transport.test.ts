@@ -22,6 +22,8 @@ import {
 
 afterEach(closeAll);
 
+const ENDLESS_BACKOFF = { redialMinMs: 3_600_000, redialMaxMs: 3_600_000 };
+
 const encodeAsHex = (messages: readonly PeerMessage[]) =>
   messages.map((message) => Buffer.from(encodeFrame(message)).toString('hex'));
 /** Returns a URL that nothing listens on, by binding a port and releasing it. */
@@ -251,6 +253,31 @@ describe('the transport', () => {
     member1.transport.setMembers([{ id: 2n, peerUrls }]);
     await waitForConnection(member1, member2);
     expect(member1.transport.counters().get(2n)!.dialsFailed).toBe(6);
+  });
+
+  it('skips the backoff after a failed dial once that member connects', async () => {
+    const member1 = await startMember(1n, { limits: ENDLESS_BACKOFF });
+    const url = await findUnusedUrl();
+    member1.transport.setMembers([{ id: 2n, peerUrls: [url] }]);
+    await pollUntil(() => member1.transport.counters().get(2n)!.dialsFailed === 2);
+    const member2 = await startMember(2n, { url });
+    member2.transport.setMembers([member1.address()]);
+    await waitForConnection(member1, member2);
+    expect(member1.transport.counters().get(2n)).toMatchObject({ dialsFailed: 2, disconnects: 0 });
+  });
+
+  it('keeps an open connection, and the backoff after a lost one, when that member connects', async () => {
+    const [member1, member2] = [await startMember(1n, { limits: ENDLESS_BACKOFF }), await startMember(2n)];
+    const proxy = await startProxy(member2.url);
+    member1.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
+    await waitForConnection(member1, member2);
+    member1.transport.retryNow(2n);
+    proxy.cut();
+    await pollUntil(() => member1.transport.counters().get(2n)!.disconnects === 2);
+    member2.transport.setMembers([member1.address()]);
+    await waitForConnection(member2, member1);
+    await pause(100);
+    expect(member1.transport.counters().get(2n)).toMatchObject({ connections: 0, dialsFailed: 0, disconnects: 2 });
   });
 
   it('tracks members that are added, moved and removed', async () => {
