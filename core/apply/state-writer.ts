@@ -20,6 +20,7 @@ const COMMITS_AHEAD_MAX = 4;
 
 export class StagedWriter implements StateWriter {
   readonly backend: Backend;
+  onDrain?: () => void;
   readonly #commitBytes: number;
   readonly #onDiscard: () => void;
   /** Position of the last row. */
@@ -85,9 +86,11 @@ export class StagedWriter implements StateWriter {
     this.#inFlightBytes += bytes;
     this.backend.commit((error) => {
       this.#inFlightBytes -= bytes;
-      if (error === undefined) return;
-      const text = `cannot store the snapshot: ${error.message}`;
-      this.#failure ??= otherError(GrpcStatus.INTERNAL, text, { cause: error });
+      if (error === undefined) this.onDrain?.();
+      else {
+        const text = `cannot store the snapshot: ${error.message}`;
+        this.#failure ??= otherError(GrpcStatus.INTERNAL, text, { cause: error });
+      }
     });
   }
 

@@ -93,6 +93,8 @@ export interface StateWriter {
   write(rows: Uint8Array): RosterError | undefined;
   /** Whether the disk is falling behind, in which case no more rows should be requested. */
   readonly congested: boolean;
+  /** Called when the disk has stored some of the rows, so that the writer may no longer be congested. */
+  onDrain?: () => void;
   /** Drops the received rows. Not allowed after {@link Machine.install}. */
   discard(): void;
 }

@@ -75,6 +75,7 @@ export class SnapshotReceiver {
     const [lastChunkTick, lastAskedTick] = [this.#tick, this.#tick];
     const progress = { from: '', crc: 0, expected: 0, complete: false, lastChunkTick, lastAskedTick };
     this.#incomingTransfer = { name: snapshotId, message, writer, ...progress };
+    writer.onDrain = () => this.#resume(writer);
     this.#deps.observe?.(message.from, 'begun');
     this.#requestChunks();
   }
@@ -146,7 +147,13 @@ export class SnapshotReceiver {
       this.#requestChunks();
   }
 
-  /** If the disk cannot keep up, defers the request to the next tick. */
+  /** Sends the request that was deferred while `writer` was congested. */
+  #resume(writer: StateWriter): void {
+    const incoming = this.#incomingTransfer;
+    if (incoming?.writer === writer && !incoming.complete && incoming.expected <= 0) this.#requestChunks();
+  }
+
+  /** If the disk cannot keep up, defers the request until it has. */
   #requestChunks(): void {
     const incoming = this.#incomingTransfer!;
     if (incoming.writer.congested) {

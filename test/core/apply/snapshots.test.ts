@@ -280,8 +280,10 @@ describe('the snapshot writer', () => {
       expect(writer.write(encodeRows([row(0, `k${i}`, 'v'.repeat(100))]))).toBeUndefined();
     }
     expect(writer.congested).toBe(true);
+    const congestedAtDrain: boolean[] = [];
+    writer.onDrain = () => void congestedAtDrain.push(writer.congested);
     h.tasks.shift()!();
-    expect(writer.congested).toBe(false);
+    expect(congestedAtDrain).toEqual([false]);
   });
 
   it('reports a failed write and a full disk', () => {

@@ -38,6 +38,7 @@ interface Commit extends ListState {
 /** Collects the rows of an incoming snapshot. */
 export class ListWriter implements StateWriter {
   congested = false;
+  onDrain?: () => void;
   /** If set, `write` rejects all rows. */
   rejectsRows = false;
   readonly rows: string[] = [];

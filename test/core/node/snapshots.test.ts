@@ -390,6 +390,26 @@ describe('the receiver', () => {
     expect({ offersCount: offers.length, follower: countInstalls(follower) }).toEqual({ offersCount: 0, follower: 1 });
   });
 
+  it('resumes without waiting for a tick once its disk has caught up', () => {
+    const { cluster, follower, held, writer } = startMidTransfer();
+    const requests = cluster.watch(({ chunk_request: request }) => request?.paused === false && !request.complete);
+    writer.onDrain!();
+    writer.congested = true;
+    held.end();
+    cluster.deliver(...held.messages);
+    writer.onDrain!();
+    cluster.settle();
+    expect(requests).toEqual([]);
+    writer.congested = false;
+    writer.onDrain!();
+    cluster.settle();
+    expect(countInstalls(follower)).toBe(1);
+    const { length } = requests;
+    writer.onDrain!();
+    cluster.settle();
+    expect(requests).toHaveLength(length);
+  });
+
   it('gives up on an unresponsive sender', () => {
     const { cluster, follower, writer } = startMidTransfer();
     cluster.drop(isSnapshotMessage);
