@@ -5,8 +5,9 @@
  */
 import type { RpcContext } from './context.ts';
 
-export const RUN_MS = 1;
-export const PAUSE_MS = 2;
+// With a third of the time instead of four fifths, a list takes twice as long, for 2 ms less at the p99 of other requests.
+export const RUN_MS = 4;
+export const PAUSE_MS = 1;
 /**
  * How long throttling continues after another request was served. A sequential client sends a request every few
  * milliseconds, so most slices see none complete even though one may arrive during any slice.
