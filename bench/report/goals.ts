@@ -52,7 +52,8 @@ const CPU_GOALS: readonly (readonly [nodes: number, clients: number, atMost: num
   [3, 1000, 0.4],
 ];
 const P999_RATIO_MAX = 1;
-const DURATION_RATIO_MAX = 2;
+/** Goals for the duration of large operations, as maximum ratios. */
+const DURATION_GOALS = { 'list of everything': 1, snapshot: 2, compaction: 2, restore: 1 };
 const MEMORY_RATIO_MAX = 1;
 const STARTUP_RATIO_MAX = 1;
 const COMPACTION_RATIO_MAX = 1.5;
@@ -80,9 +81,9 @@ export function evaluateGoals(measurements: readonly Measurement[]): GoalRow[] {
     }),
     evaluateLargestStoreGoal(measurements, 'resident memory', 'stored keys', 'residentBytes', MEMORY_RATIO_MAX),
     evaluateLargestStoreGoal(measurements, 'start-up', 'start-up', 'startSeconds', STARTUP_RATIO_MAX),
-    ...['list of everything', 'snapshot', 'compaction', 'restore'].map((name) =>
+    ...Object.entries(DURATION_GOALS).map(([name, atMost]) =>
       evaluateRatioGoal(measurements, `duration of a ${name}`, { work: `small puts: ${name}` }, 'tookSeconds', {
-        atMost: DURATION_RATIO_MAX,
+        atMost,
       }),
     ),
     evaluateCompactionGoal(measurements),

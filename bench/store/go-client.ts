@@ -18,7 +18,8 @@ const help = `npm run bench -- goclient [options]
   --benchmark PATH   etcd's tools/benchmark (default: benchmark on the PATH)
   --nodes 1,3        cluster sizes
   --seconds 5        approximate length of one run
-  --rounds 5         runs of each server, alternating`;
+  --rounds 5         runs of each server, alternating
+  --cold             measure only the first puts of one client, on new members in each round`;
 
 const PUT = ['put', '--key-space-size', String(KEY_SPACE), '--val-size', String(VALUE_BYTES)];
 const RANGE_KEY = 'range';
@@ -34,6 +35,10 @@ const WORKLOADS: readonly Workload[] = [
   ...[1, 100, 1_000].map((clients) => ({ name: 'put', command: PUT, clients })),
   ...[100, 1_000].map((clients) => ({ name: 'linearizable range of one key', command: RANGE, clients })),
 ];
+
+/** How a configuration store is usually loaded. There is no warm-up, so this includes Roster's JIT compilation. */
+const COLD_PUTS = 5_000;
+const COLD_WORKLOAD: Workload = { name: `first ${COLD_PUTS.toLocaleString('en')} puts`, command: PUT, clients: 1 };
 
 /** The tool runs a number of requests, not for a time. A first run of this many finds the number. */
 const CALIBRATION_REQUESTS = { base: 500, perClient: 15 };
@@ -54,21 +59,26 @@ export async function benchGoClient(args: string[]): Promise<void> {
       nodes: { type: 'string', default: '1,3' },
       seconds: { type: 'string', default: '5' },
       rounds: { type: 'string', default: '5' },
+      cold: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
   });
   if (values.help) return console.log(help);
   const rows: string[][] = [];
+  const addRow = ({ name, clients }: Workload, nodes: number, [etcd, roster]: readonly Summary[][]): void => {
+    rows.push([name, String(nodes), clients.toLocaleString('en'), ...describe(etcd!, roster!)]);
+    console.log(rows.at(-1)!.join('  '));
+  };
   for (const nodes of values.nodes.split(',').map(Number)) {
+    addRow(COLD_WORKLOAD, nodes, await compareCold(values.benchmark, nodes, Number(values.rounds)));
+    if (values.cold) continue;
     const clusters: ClusterUnderTest[] = [];
     try {
       for (const name of serverNames) clusters.push(await startServers(name, nodes));
       for (const cluster of clusters) await prepare(cluster);
       for (const workload of WORKLOADS) {
         const run: Run = (cluster, total) => runTool(values.benchmark, cluster, workload, total);
-        const [etcd, roster] = await compare(clusters, workload, run, Number(values.seconds), Number(values.rounds));
-        rows.push([workload.name, String(nodes), workload.clients.toLocaleString('en'), ...describe(etcd!, roster!)]);
-        console.log(rows.at(-1)!.join('  '));
+        addRow(workload, nodes, await compare(clusters, workload, run, Number(values.seconds), Number(values.rounds)));
       }
     } finally {
       for (const cluster of clusters) await cluster.stop();
@@ -98,6 +108,22 @@ async function compare(
   }
   for (let round = 0; round < rounds; round++)
     for (const { cluster, total, results } of plans) results.push(await run(cluster, total));
+  return plans.map(({ results }) => results);
+}
+
+/** Returns the rounds of each server. */
+async function compareCold(executable: string, nodes: number, rounds: number): Promise<Summary[][]> {
+  const plans = serverNames.map((name) => ({ name, results: [] as Summary[] }));
+  for (let round = 0; round < rounds; round++) {
+    for (const { name, results } of plans) {
+      const cluster = await startServers(name, nodes);
+      try {
+        results.push(await runTool(executable, cluster, COLD_WORKLOAD, COLD_PUTS));
+      } finally {
+        await cluster.stop();
+      }
+    }
+  }
   return plans.map(({ results }) => results);
 }
 

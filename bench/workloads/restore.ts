@@ -18,19 +18,24 @@ const PUTS_PER_SECOND = 500;
 const SETTLE_MS = 2000;
 const START_TIMEOUT_MS = 60_000;
 const POLL_MS = 10;
+/** Each round needs a new cluster and a new backlog. */
+const ROUNDS_MAX = 3;
 /** Rough write rate, used only to estimate the section's duration. */
 const ESTIMATED_PUTS_PER_SECOND = 6000;
 
 export const restoreSection: BenchmarkSection = {
   name: 'restore',
-  estimateSeconds: ({ missedPuts }) => 2 * (missedPuts / ESTIMATED_PUTS_PER_SECOND + 25),
-  run: (run) => {
+  estimateSeconds: ({ missedPuts, rounds }) =>
+    2 * Math.min(rounds, ROUNDS_MAX) * (missedPuts / ESTIMATED_PUTS_PER_SECOND + 25),
+  async run(run) {
     const workload = createWorkload('small puts: restore', { nodes: 3, clients: CLIENTS, keys: run.scale.missedPuts });
-    return withEachCluster(run, 3, workload, async (cluster) => {
-      await measureAndRecord(run, workload, cluster.name, 0, () =>
-        measureRestore(cluster, run.scale.missedPuts, run.progress),
-      );
-    });
+    for (let round = 0; round < Math.min(run.scale.rounds, ROUNDS_MAX); round++) {
+      await withEachCluster(run, 3, workload, async (cluster) => {
+        await measureAndRecord(run, workload, cluster.name, round, () =>
+          measureRestore(cluster, run.scale.missedPuts, run.progress),
+        );
+      });
+    }
   },
 };
 
