@@ -1,5 +1,5 @@
 /**
- * V8 garbage collector settings for a process that runs only a member, an agent or a renderer. They
+ * V8 garbage collector and compiler settings for a process that runs only a member, an agent or a renderer. They
  * are set once at startup, because Node.js warns against changing them in a running process.
  */
 import { setFlagsFromString } from 'node:v8';
@@ -17,6 +17,10 @@ const MEMBER_SETTINGS: readonly Setting[] = [
   // pauses a lightly loaded store for 5 to 10 ms; with 15, for 1 to 2 ms. Under full load, however, 15 costs 10% of
   // throughput, so 40 is a compromise.
   ['minor-gc-task-trigger', 40],
+  // A write passes through hundreds of functions, most of them once. By default, V8 compiles each with Maglev only after
+  // 400 calls, and waits for another 500 whenever it sees a new type, so the first thousands of writes run unoptimized.
+  ['invocation-count-for-maglev', 30],
+  ['minimum-invocations-after-ic-update', 30],
 ];
 
 // With a large catalog or thousands of templates, V8 would let the heap grow to several times its live size. Renders
