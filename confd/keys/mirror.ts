@@ -8,6 +8,7 @@ import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
 import { isDenial } from '../../client/kv/denial.ts';
 import { readAll } from '../../client/kv/pages.ts';
+import { listSmallRanges, SMALL_RANGES_MAX } from '../../client/kv/small-ranges.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import {
   type ListCause,
@@ -43,7 +44,6 @@ import {
   singleKeyToRange,
   toKeyRange,
 } from './scope.ts';
-import { listSmallRanges } from './small-ranges.ts';
 import { BackingKeys, type ValueOverlay } from './stored-keys.ts';
 
 /** Maximum number of ranges listed concurrently. */
@@ -543,10 +543,13 @@ export class Mirror implements KeySource {
     let revision = 0;
     while (lists.length < ranges.length) {
       // The first list pins the revision for the rest.
-      const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : CONCURRENT_LISTS_MAX));
-      const isFull = next.length === CONCURRENT_LISTS_MAX;
-      const small = isFull ? await listSmallRanges(this.#client, next.map(toKeyRange), revision, signal) : [];
-      lists.push(...(await Promise.all(next.map((range, at) => this.#listRange(range, small[at], revision, signal)))));
+      const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : SMALL_RANGES_MAX));
+      const small = await listSmallRanges(this.#client, next.map(toKeyRange), revision, { signal });
+      for (let first = 0; first < next.length; first += CONCURRENT_LISTS_MAX) {
+        const group = next.slice(first, first + CONCURRENT_LISTS_MAX);
+        const listing = group.map((range, at) => this.#listRange(range, small[first + at], revision, signal));
+        lists.push(...(await Promise.all(listing)));
+      }
       revision = lists[0]?.list.revision ?? 0;
     }
     const changes = lists.flatMap(({ range, list, isReset }) => {

@@ -46,8 +46,8 @@ export function listUnreported(
   // Only agents have `details`. `exec` registers and reports over one connection, so it cannot lose just its report.
   const agentsByNode = new Map(nodes.map(({ name, processes }) => [name, processes.filter(({ details }) => details)]));
   const findDeclaringAgents = ({ node = '', name }: InstanceStatus): ProcessStatus[] =>
-    (agentsByNode.get(node) ?? []).filter(({ reads }) =>
-      Object.entries(reads ?? {}).some(([service, keys]) => service === name && overlaps(keys, prefixes)),
+    (agentsByNode.get(node) ?? []).filter(
+      ({ reads = {} }) => Object.hasOwn(reads, name) && overlaps(reads[name] ?? [], prefixes),
     );
   return services.flatMap(({ name, instances }) => {
     const mayBeHeld = unreachableUses.has(name) || unreachableUses.has(EVERY_SERVICE);

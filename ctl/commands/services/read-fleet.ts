@@ -1,7 +1,8 @@
 /** Reads the keys that describe services and nodes at a single revision. */
 import { isDenial } from '../../../client/kv/denial.ts';
 import { decodeText, prefixRange } from '../../../client/kv/key.ts';
-import { readPages } from '../../../client/kv/pages.ts';
+import { type RangePage, readPages } from '../../../client/kv/pages.ts';
+import { listSmallRanges, SMALL_RANGES_MAX } from '../../../client/kv/small-ranges.ts';
 import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { buildFleet, type Fleet } from '../../../model/fleet/fleet.ts';
@@ -55,7 +56,7 @@ export type StoredFleetRecord = FleetRecord & { readonly pair: KeyValue; readonl
 export interface FleetView extends Fleet {
   readonly records: readonly StoredFleetRecord[];
   /** The prefixes that were read successfully. */
-  readonly prefixes: readonly string[];
+  readonly prefixes: ReadonlySet<string>;
 }
 
 interface ReadResult extends Pick<FleetView, 'records' | 'prefixes'> {
@@ -67,8 +68,11 @@ interface ReadResult extends Pick<FleetView, 'records' | 'prefixes'> {
 }
 
 /** Whether `prefix` was read in full, so that a key missing from the view is known not to exist. */
-export const wasRead = ({ prefixes }: Pick<FleetView, 'prefixes'>, prefix: string): boolean =>
-  prefixes.some((each) => prefix.startsWith(each));
+export function wasRead({ prefixes }: Pick<FleetView, 'prefixes'>, prefix: string): boolean {
+  // There may be several prefixes for each of thousands of services.
+  for (let end = prefix.length; end >= 0; end--) if (prefixes.has(prefix.slice(0, end))) return true;
+  return false;
+}
 
 export const resolveLayoutRoots = ({ prefix }: PrefixFlags): readonly string[] =>
   prefix === undefined ? DEFAULT_ROOTS : [...new Set(prefix.map((each) => `${normalizePrefix(each)}/`))];
@@ -103,9 +107,11 @@ export function buildView(
   const { services, nodes } = buildFleet(records);
   const roots = resolveLayoutRoots(scope);
   const isDefault = roots.some((root) => DEFAULT_ROOTS.includes(root));
+  const selected = scope.services && new Set(scope.services);
+  const hasAll = roots.some((root) => wasRead({ prefixes }, root));
   const isInScope = ({ name, total }: ServiceStatus): boolean =>
-    (scope.services?.includes(name) ?? true) &&
-    roots.some((root) => wasRead({ prefixes }, `${root}${name}/`)) &&
+    (selected?.has(name) ?? true) &&
+    (hasAll || roots.some((root) => wasRead({ prefixes }, `${root}${name}/`))) &&
     (isDefault || total > 0);
   return { records, prefixes, nodes, services: services.filter(isInScope) };
 }
@@ -138,13 +144,14 @@ export function warnPermissionDenied(context: Context, prefixes: readonly string
 export async function readSources(context: Context, scope: FleetReadScope): Promise<ReadResult> {
   const roots = resolveLayoutRoots(scope);
   const records: StoredFleetRecord[] = [];
-  const prefixes: string[] = [];
-  const denied: string[] = [];
+  const prefixes = new Set<string>();
+  const denied = new Set<string>();
   const narrowed: string[] = [];
   let revision = 0;
-  const read = async (prefix: string): Promise<boolean> => {
+  const read = async (prefix: string, listed?: Omit<RangePage, 'remaining'>): Promise<boolean> => {
     try {
-      for await (const page of readPages(context.client, prefixRange(prefix), { ...context.call, revision })) {
+      const pages = listed ? [listed] : readPages(context.client, prefixRange(prefix), { ...context.call, revision });
+      for await (const page of pages) {
         ({ revision } = page);
         for (const pair of page.kvs) {
           const record = parseStoredRecord(pair, roots);
@@ -153,7 +160,7 @@ export async function readSources(context: Context, scope: FleetReadScope): Prom
           if (record !== undefined) records.push(record);
         }
       }
-      prefixes.push(prefix);
+      prefixes.add(prefix);
       return true;
     } catch (error) {
       if (!isDenial(error)) throw error;
@@ -161,25 +168,29 @@ export async function readSources(context: Context, scope: FleetReadScope): Prom
     }
   };
   const readParts = async (prefix: string): Promise<boolean> => {
-    const { length: previousCount } = prefixes;
+    let hasRead = false;
     for (const part of await listReadablePrefixes(context, utf8ToByteString(prefix)))
-      await read(byteStringToUtf8(part));
-    return prefixes.length > previousCount;
+      if (await read(byteStringToUtf8(part))) hasRead = true;
+    return hasRead;
   };
   for (const source of [...scope.required, ...(scope.optional ?? [])]) {
     const sourcePrefixes = listSourcePrefixes(source, scope);
-    for (const prefix of sourcePrefixes) {
-      if (await read(prefix)) continue;
-      if (allowsPartialRead(source, scope) && (await readParts(prefix))) narrowed.push(prefix);
-      else denied.push(prefix);
+    for (let first = 0; first < sourcePrefixes.length; first += SMALL_RANGES_MAX) {
+      const batch = sourcePrefixes.slice(first, first + SMALL_RANGES_MAX);
+      const lists = await listSmallRanges(context.client, batch.map(prefixRange), revision, context.call);
+      for (const [at, prefix] of batch.entries()) {
+        if (await read(prefix, lists[at])) continue;
+        if (allowsPartialRead(source, scope) && (await readParts(prefix))) narrowed.push(prefix);
+        else denied.add(prefix);
+      }
     }
-    if (scope.required.includes(source) && sourcePrefixes.every((prefix) => denied.includes(prefix))) {
+    if (scope.required.includes(source) && sourcePrefixes.every((prefix) => denied.has(prefix))) {
       throw new CommandError(`permission denied: the user needs read permission on ${formatNameList(sourcePrefixes)}`);
     }
     // A user with permissions for single services cannot read these, but still sees the state that agents publish.
     if (source === 'overrides' && !wasRead({ prefixes }, NODE_DRAINS_PREFIX)) await read(NODE_DRAINS_PREFIX);
   }
-  return { records, prefixes, deniedPrefixes: denied, partiallyReadPrefixes: narrowed, revision };
+  return { records, prefixes, deniedPrefixes: [...denied], partiallyReadPrefixes: narrowed, revision };
 }
 
 /** Excludes invalid instance records, which are reported in the instance's status instead. */

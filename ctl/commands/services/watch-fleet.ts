@@ -25,7 +25,7 @@ const DEBOUNCE_MS = 50;
 export async function* watchFleet(
   context: Context,
   scope: FleetReadScope,
-  prefixes: readonly string[],
+  prefixes: ReadonlySet<string>,
   signal: AbortSignal,
 ): AsyncGenerator<FleetView, void, void> {
   const stop = new AbortController();
@@ -61,7 +61,7 @@ export async function* watchFleet(
       changed.abort();
     }
   };
-  const watches = Promise.all(prefixes.map(watchPrefix));
+  const watches = Promise.all(Array.from(prefixes, watchPrefix));
   // Wake the loop when `signal` aborts or a mirror fails. Any failure is rethrown in the finally block.
   const wake = (): void => {
     stop.abort();
@@ -73,7 +73,7 @@ export async function* watchFleet(
       await waitForAbort(changed.signal);
       await sleep(DEBOUNCE_MS, combinedSignal);
       changed = new AbortController();
-      if (combinedSignal.aborted || copies.size < prefixes.length) continue;
+      if (combinedSignal.aborted || copies.size < prefixes.size) continue;
       const records = [...copies.values()].flatMap((copy) => [...copy.values()]);
       yield buildView({ records, prefixes }, scope);
     }

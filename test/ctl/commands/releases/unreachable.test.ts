@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { RosterClient } from '../../../../client/app/roster-client.ts';
 import { Client } from '../../../../client/etcd/client.ts';
 import { formatNodeKey, type NodeRecord, serializeNodeRecord } from '../../../../model/fleet/node-record.ts';
@@ -252,4 +252,37 @@ it('names a held instance after a canary, without waiting for it', async () => {
   expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost: ['b'] });
   expect({ code, stderr }).toMatchObject({ code: 0, stderr: expect.stringMatching(/not reporting.*\n {2}b\n/) });
   await ctl(`config abort ${PREFIX}`, 'ci');
+});
+
+it('reads many services in few requests, and still shows a scoped user its own', async () => {
+  const others = Array.from({ length: 200 }, (_, index) => `app${index}`);
+  const reads = JSON.stringify({ host: 'a', keys: [PREFIX] });
+  await Promise.all([...others, 'web'].map((name) => client.put(`${READS_PREFIX}${name}/a`, reads)));
+  await putProcess('proxy', true, { holds: HOLDS });
+  // These are more than one response lists for a service.
+  const lost = Array.from({ length: 70 }, (_, index) => `lost${index}`);
+  const marker = serializeMarker({ writer: 'host-a', leases: { '/services/': '1' }, writtenMs: 1, fixedMs: undefined });
+  await Promise.all(lost.map((id) => client.put(`${MARKERS_PREFIX}app7/${id}`, marker)));
+  await client.put(`${MARKERS_PREFIX}app150/single`, marker);
+  const ranges = vi.spyOn(Client.prototype, 'range');
+  onTestFinished(async () => {
+    ranges.mockRestore();
+    await client.delete(`${MARKERS_PREFIX}app`, { prefix: true });
+  });
+
+  const status = JSON.parse((await ctl(`config status ${PREFIX} -w json`)).stdout);
+  expect(status.held).toEqual(['b']);
+  expect(status.lost.toSorted()).toEqual([...lost, 'single'].sort());
+  expect(ranges.mock.calls.length).toBeGreaterThan(0);
+  expect(ranges.mock.calls.length).toBeLessThan(others.length / 2);
+
+  // This user sees the other services only in node records.
+  const declared = Object.fromEntries(others.slice(0, 50).map((name) => [name, [PREFIX]]));
+  await putProcess('host-a', true, { role: 'agent', reads: declared });
+  expect(await readStatus()).toMatchObject({
+    code: 2,
+    held: ['b'],
+    lost: undefined,
+    stderr: expect.stringContaining('may be incomplete without read permission'),
+  });
 });
