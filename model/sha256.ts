@@ -8,9 +8,12 @@ for (let n = 2; PRIMES.length < 64; n++) if (PRIMES.every((prime) => n % prime !
 
 const toFractionBits = (root: number): number => ((root % 1) * 2 ** 32) | 0;
 const INITIAL_HASH = PRIMES.slice(0, 8).map((prime) => toFractionBits(Math.sqrt(prime)));
-const ROUND_CONSTANTS = PRIMES.map((prime) => toFractionBits(Math.cbrt(prime)));
+const ROUND_CONSTANTS = Int32Array.from(PRIMES, (prime) => toFractionBits(Math.cbrt(prime)));
 
 const rotate = (word: number, bits: number): number => (word >>> bits) | (word << (32 - bits));
+
+/** Reused for every block, because a list of routes needs thousands of digests. */
+const schedule = new Int32Array(ROUND_CONSTANTS.length);
 
 /** Returns the digest in hexadecimal. */
 export function sha256(bytes: ByteText): string {
@@ -23,18 +26,30 @@ export function sha256(bytes: ByteText): string {
   return hash.map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
+function extendSchedule(round: number): number {
+  const early = schedule[round - 15]!;
+  const late = schedule[round - 2]!;
+  const s0 = rotate(early, 7) ^ rotate(early, 18) ^ (early >>> 3);
+  const s1 = rotate(late, 17) ^ rotate(late, 19) ^ (late >>> 10);
+  return (schedule[round - 16]! + s0 + schedule[round - 7]! + s1) | 0;
+}
+
 function compress(hash: readonly number[], message: DataView, offset: number): number[] {
-  const schedule: number[] = [];
-  const lookBack = (distance: number): number => schedule.at(-distance) ?? 0;
   let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = hash;
-  for (const [round, constant] of ROUND_CONSTANTS.entries()) {
-    const s0 = rotate(lookBack(15), 7) ^ rotate(lookBack(15), 18) ^ (lookBack(15) >>> 3);
-    const s1 = rotate(lookBack(2), 17) ^ rotate(lookBack(2), 19) ^ (lookBack(2) >>> 10);
-    const word = round < 16 ? message.getInt32(offset + round * 4) : (lookBack(16) + s0 + lookBack(7) + s1) | 0;
-    schedule.push(word);
-    const t1 = h + (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + ((e & f) ^ (~e & g)) + constant + word;
+  for (let round = 0; round < schedule.length; round++) {
+    const word = round < 16 ? message.getInt32(offset + round * 4) : extendSchedule(round);
+    schedule[round] = word;
+    const t1 =
+      h + (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + ((e & f) ^ (~e & g)) + ROUND_CONSTANTS[round]! + word;
     const t2 = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));
-    [a, b, c, d, e, f, g, h] = [(t1 + t2) | 0, a, b, c, (d + t1) | 0, e, f, g];
+    h = g;
+    g = f;
+    f = e;
+    e = (d + t1) | 0;
+    d = c;
+    c = b;
+    b = a;
+    a = (t1 + t2) | 0;
   }
   return [a, b, c, d, e, f, g, h].map((word, i) => (word + (hash[i] ?? 0)) | 0);
 }

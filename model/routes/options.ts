@@ -66,9 +66,10 @@ function parseOption(word: string): Partial<RouteOptions> | InvalidRecord {
 
 /** The result has whatever any of the options asks for, and the longest timeout. It is undefined if that is nothing. */
 export function mergeOptions(list: readonly (RouteOptions | undefined)[]): RouteOptions | undefined {
-  const all = list.filter((options) => options !== undefined);
+  const all = list.filter(asksForAnything);
+  if (all.length === 0) return undefined;
   const isAny = (flag: (typeof FLAGS)[number] | 'isInvalid'): boolean => all.some((options) => options[flag]);
-  const merged = {
+  return {
     grpc: isAny('grpc'),
     https: isAny('https'),
     sticky: isAny('sticky'),
@@ -76,11 +77,17 @@ export function mergeOptions(list: readonly (RouteOptions | undefined)[]): Route
     snippets: [...new Set(all.flatMap(({ snippets }) => snippets))].sort(),
     isInvalid: isAny('isInvalid'),
   };
-  return formatOptions(merged) === '' ? undefined : merged;
+}
+
+function asksForAnything(options: RouteOptions | undefined): options is RouteOptions {
+  return (
+    options !== undefined && (FLAGS.some((flag) => options[flag]) || options.timeoutMs > 0 || isProtected(options))
+  );
 }
 
 /** Each option is preceded by a colon. */
-export function formatOptions(options = NO_OPTIONS): string {
+export function formatOptions(options?: RouteOptions): string {
+  if (options === undefined) return '';
   const { timeoutMs, snippets, isInvalid, redirect } = options;
   if (isInvalid) return ':invalid';
   if (redirect !== undefined) return `:redirect=${redirect}`;
