@@ -66,6 +66,8 @@ export class DependencyIndex<T> {
 
   /** Adds every reader affected by `change` to `found`. */
   collectAffectedReaders(change: TreeChange, found: Set<T>): void {
+    // The first list reports every key, before anything has been rendered.
+    if (this.#reads.size === 0) return;
     for (const reader of this.#keys.get(change.key) ?? []) found.add(reader);
     for (const path of change.names) for (const reader of this.#readersByDirectory.get(path) ?? []) found.add(reader);
     let at = change.key.lastIndexOf('/');

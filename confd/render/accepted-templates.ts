@@ -12,12 +12,16 @@ import { TemplateSources } from '../templates/template-sources.ts';
 import { SavedRecords } from './saved-records.ts';
 import type { RejectedEdit } from './service-typo.ts';
 
+const keySettingsCache = new WeakMap<TemplateResource, string>();
+
 /**
  * Returns the settings that determine which keys a template sees. With different keys, an old version could render an
  * empty list.
  */
-function formatKeySettings({ prefix, scopes, forEach }: TemplateResource): string {
-  return JSON.stringify({ prefix, scopes, forEach });
+function formatKeySettings(resource: TemplateResource): string {
+  return keySettingsCache.getOrInsertComputed(resource, ({ prefix, scopes, forEach }) =>
+    JSON.stringify({ prefix, scopes, forEach }),
+  );
 }
 
 /** Keyed by target path. Survives a reload of the settings, even without a usable state directory. */

@@ -1,6 +1,7 @@
 /** Keeps the running resources in their reload groups, and passes key and template changes to those affected. */
 
 import { relative } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '../../lib/async/wait.ts';
 import { isMountInternal } from '../../lib/files/settled.ts';
@@ -21,6 +22,8 @@ import type { SavedRecords } from './saved-records.ts';
 import type { KeyReader } from './unit-types.ts';
 
 const TURN_CHECK_MS = 50;
+/** Between these batches, the store's responses are handled, so keys load while templates compile. */
+const STARTS_PER_TURN = 64;
 
 export interface GroupedResource {
   readonly set: ResourceSet;
@@ -149,11 +152,14 @@ export class ActiveResources {
     this.#pendingCloses.add(closing);
   }
 
-  /** Starts the new members of a group together, so that they share one reload. */
-  start(added: readonly GroupedResource[]): void {
-    const starting = new Map(added.map(({ group }): [ReloadGroup, ResourceSet[]] => [group, []]));
-    for (const { group, set } of added) starting.get(group)!.push(set);
-    for (const [group, members] of starting) group.runNow(members);
+  /** Starts the new members of a group together, so that they share one reload. Resolves once all groups have started. */
+  async start(added: readonly GroupedResource[]): Promise<void> {
+    // Shared groups come first, because a change that arrives before their start would render only some members.
+    const starting = [...Map.groupBy(added, ({ group }) => group)].sort(([, a], [, b]) => b.length - a.length);
+    for (const [index, [group, members]] of starting.entries()) {
+      if (index > 0 && index % STARTS_PER_TURN === 0) await setImmediate();
+      group.runNow(members.map(({ set }) => set));
+    }
   }
 
   runOnce(): Promise<unknown> {

@@ -337,7 +337,7 @@ export class Renderer {
     this.#mayHaveSecrets();
     this.#reporter.publish();
     this.#options.hooks?.onDefined?.();
-    if (mirror.watching) this.#resources.start(added);
+    if (mirror.watching) await this.#resources.start(added);
   }
 
   #updateScopes(mirror: KeySource): void {
