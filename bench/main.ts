@@ -4,6 +4,7 @@ import { benchRegistrators } from './agents/registrators.ts';
 import { benchRenderers } from './agents/renderers.ts';
 import { benchBadDay } from './bad-day/command.ts';
 import { benchCatalog } from './catalog/command.ts';
+import { benchCommands } from './commands/command.ts';
 import { benchConsole } from './console/console.ts';
 import { benchCounting } from './counting/command.ts';
 import { benchConsul } from './discovery/consul.ts';
@@ -42,6 +43,7 @@ const benchmarks: Readonly<Record<string, (args: string[]) => Promise<void>>> = 
   report: benchReport,
   catalog: benchCatalog,
   children: benchChildren,
+  commands: benchCommands,
   console: benchConsole,
   consul: benchConsul,
   cores: benchCores,

@@ -2,12 +2,13 @@
  * `npm run bench -- renderers`: compares Roster's renderer with confd and consul-template at various template counts.
  */
 import { readFileSync, watch } from 'node:fs';
-import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, mkdtempDisposable, readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { sleep } from '../../lib/async/wait.ts';
 import { formatNumber, formatTable } from '../report/tables.ts';
+import { parseCount } from '../support/flags.ts';
 import { median } from '../support/histogram.ts';
 import { readCpuSeconds, readMemory } from '../support/proc.ts';
 import {
@@ -25,7 +26,8 @@ const help = `npm run bench -- renderers [options]
   --consul consul          the Consul for it
   --templates 1,100,5000   numbers of templates; each reads ten keys of its own
   --shared                 each resource file requests the keys of all templates, by their common prefix
-  --changes 40             changes for each row, unless they take more than 20 s`;
+  --changes 40             changes in each round, unless they take more than 20 s
+  --rounds 3               each round runs every renderer; the table shows the medians`;
 
 const KEYS_PER_SERVICE = 10;
 const PUT_BATCH_SIZE = 60;
@@ -38,7 +40,10 @@ const TABLE_HEADER = [
   'change to file, ms',
   'CPU per change, ms',
   'MiB',
+  'start, ratio to confd',
 ];
+
+type Metrics = readonly [startSeconds: number, changeMs: number, cpuMsPerChange: number, mebibytes: number];
 
 export async function benchRenderers(args: string[]): Promise<void> {
   const { values } = parseArgs({
@@ -50,6 +55,7 @@ export async function benchRenderers(args: string[]): Promise<void> {
       templates: { type: 'string', default: '1,100,5000' },
       shared: { type: 'boolean', default: false },
       changes: { type: 'string', default: '40' },
+      rounds: { type: 'string', default: '3' },
       help: { type: 'boolean', default: false },
     },
   });
@@ -58,28 +64,46 @@ export async function benchRenderers(args: string[]): Promise<void> {
   const targets = [createRosterTarget()];
   if (confd !== undefined) targets.push(createConfdTarget(confd));
   if (consulTemplate !== undefined) targets.push(createConsulTemplateTarget(consulTemplate, values.consul));
+  const rounds = parseCount('--rounds', values.rounds);
+  // Files are removed only at the end, because ext4 creates files more slowly after many have been deleted.
+  await using root = await mkdtempDisposable(join(tmpdir(), 'roster-bench-renderers-'));
   const rows: string[][] = [];
   for (const count of values.templates.split(',').map(Number)) {
-    for (const target of targets) {
-      const metrics = await measure(target, count, Number(values.changes), values.shared);
-      rows.push([count.toLocaleString('en'), target.name, ...metrics.map(formatNumber)]);
-      console.log(rows.at(-1)!.join('  '));
+    const results = new Map(targets.map(({ name }): [string, Metrics[]] => [name, []]));
+    const formatRow = (name: string, cells: readonly (number | undefined)[]): string[] => [
+      count.toLocaleString('en'),
+      name,
+      ...cells.map(formatNumber),
+    ];
+    for (let round = 0; round < rounds; round++) {
+      for (const target of targets) {
+        const metrics = await measure(target, root.path, count, Number(values.changes), values.shared);
+        results.get(target.name)!.push(metrics);
+        console.log(formatRow(target.name, metrics).join('  '));
+      }
     }
+    for (const [name, own] of results) rows.push(formatRow(name, summarize(own, results.get('confd'))));
   }
-  console.log(`\n${formatTable(TABLE_HEADER, rows, [0, 2, 3, 4, 5])}`);
+  console.log(`\n${formatTable(TABLE_HEADER, rows, [0, 2, 3, 4, 5, 6])}`);
 }
 
-/** Returns the metrics for one table row. */
+/** Returns the median of each metric, and the median of the start times' ratios within each round. */
+function summarize(rounds: readonly Metrics[], confd: readonly Metrics[] | undefined): (number | undefined)[] {
+  const medians = rounds[0]!.map((_, column) => median(rounds.map((metrics) => metrics[column]!)));
+  return [...medians, confd && median(rounds.map(([seconds], round) => seconds / confd[round]![0]))];
+}
+
 async function measure(
   target: RendererTarget,
+  root: string,
   templates: number,
   changes: number,
   isShared: boolean,
-): Promise<number[]> {
+): Promise<Metrics> {
   // Pad names to equal length; otherwise confd's prefix read of /svc/s1 would also match /svc/s10.
   const services = Array.from({ length: templates }, (_, i) => `s${String(i).padStart(6, '0')}`);
-  const directory = await mkdtemp(join(tmpdir(), 'roster-bench-renderers-'));
-  const cleanups = [() => rm(directory, { recursive: true, force: true })];
+  const directory = await mkdtemp(join(root, 'round-'));
+  const cleanups: (() => Promise<void>)[] = [];
   try {
     const out = join(directory, 'out');
     await mkdir(out);

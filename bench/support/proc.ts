@@ -19,11 +19,20 @@ export async function readMemory(pid: number): Promise<Memory> {
 }
 
 /** Returns user plus system CPU time across all threads. */
-export async function readCpuSeconds(pid: number): Promise<number> {
+export function readCpuSeconds(pid: number): Promise<number> {
+  return readCpuFields(pid, 11);
+}
+
+/** Like {@link readCpuSeconds}, but for the children of this process that have exited. */
+export function readChildrenCpuSeconds(): Promise<number> {
+  return readCpuFields(process.pid, 13);
+}
+
+async function readCpuFields(pid: number, userField: number): Promise<number> {
   const text = await readFile(`/proc/${pid}/stat`, 'latin1');
   // The second field is the name, in parentheses, which may contain spaces.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
+  return (Number(fields[userField]) + Number(fields[userField + 1])) / TICKS_PER_SECOND;
 }
 
 /** Like {@link readCpuSeconds}, but not rounded to 10 ms. Excludes threads that have exited. */
