@@ -26,12 +26,14 @@ export function sha256(bytes: ByteText): string {
   return hash.map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
+const getWord = (words: Int32Array, index: number): number => words[index] ?? 0;
+
 function extendSchedule(round: number): number {
-  const early = schedule[round - 15]!;
-  const late = schedule[round - 2]!;
+  const early = getWord(schedule, round - 15);
+  const late = getWord(schedule, round - 2);
   const s0 = rotate(early, 7) ^ rotate(early, 18) ^ (early >>> 3);
   const s1 = rotate(late, 17) ^ rotate(late, 19) ^ (late >>> 10);
-  return (schedule[round - 16]! + s0 + schedule[round - 7]! + s1) | 0;
+  return (getWord(schedule, round - 16) + s0 + getWord(schedule, round - 7) + s1) | 0;
 }
 
 function compress(hash: readonly number[], message: DataView, offset: number): number[] {
@@ -40,7 +42,11 @@ function compress(hash: readonly number[], message: DataView, offset: number): n
     const word = round < 16 ? message.getInt32(offset + round * 4) : extendSchedule(round);
     schedule[round] = word;
     const t1 =
-      h + (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + ((e & f) ^ (~e & g)) + ROUND_CONSTANTS[round]! + word;
+      h +
+      (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) +
+      ((e & f) ^ (~e & g)) +
+      getWord(ROUND_CONSTANTS, round) +
+      word;
     const t2 = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));
     h = g;
     g = f;

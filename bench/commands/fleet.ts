@@ -46,7 +46,7 @@ export async function startFleet(serviceCount: number, checkout: string | undefi
     pids.push(stack.adopt(program, ({ stop }: RunningProgram) => stop()).pid);
   };
   const run = async (args: readonly string[]): Promise<string> => {
-    const command = [resolveEntryPoint('ctl', checkout), ...connection, ...args];
+    const command = [resolveEntryPoint('ctl', checkout), ...connection, '--command-timeout', '60s', ...args];
     return (await promisify(execFile)(process.execPath, command, COMMAND_LIMITS)).stdout;
   };
   const settle = async (): Promise<void> => {
