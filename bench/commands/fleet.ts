@@ -38,7 +38,6 @@ export async function startFleet(serviceCount: number, checkout: string | undefi
   const { path: directory } = stack.use(await mkdtempDisposable(join(tmpdir(), 'roster-bench-commands-')));
   const store = stack.adopt(await startServers('roster', 1), (cluster) => cluster.stop());
   const member = store.members[0]!;
-  stack.defer(() => member.stop('SIGKILL'));
   const connection = ['--endpoints', `http://127.0.0.1:${member.port}`];
   const pids = [member.pid];
   const start = async (args: readonly string[]): Promise<void> => {

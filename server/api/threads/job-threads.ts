@@ -138,8 +138,6 @@ export class JobThreads<Job, Result> {
     }
     const thread: Thread<Job, Result> = { worker, progress, batch: [task], answered: 0, timer: undefined };
     this.#threads.add(thread);
-    // The thread must not keep the process running.
-    worker.unref();
     worker.on('message', (message: JobReply<Result>[] | typeof READY) => {
       if (!this.#threads.has(thread)) return;
       // Thread startup does not count against the timeout.
@@ -154,6 +152,7 @@ export class JobThreads<Job, Result> {
 
   #run(thread: Thread<Job, Result>, batch: readonly Task<Job, Result>[]): void {
     thread.batch = batch;
+    thread.worker.ref();
     this.#startTimeout(thread);
     thread.worker.postMessage(batch.map(({ job }) => job));
   }
@@ -184,6 +183,8 @@ export class JobThreads<Job, Result> {
     thread.answered += replies.length;
     if (thread.answered === thread.batch.length) {
       endBatch(thread);
+      // An idle thread must not keep the process running.
+      thread.worker.unref();
       clearTimeout(thread.timer);
       thread.timer = setTimeout(() => void this.#terminate(thread), IDLE_MS).unref();
       this.#dispatch();

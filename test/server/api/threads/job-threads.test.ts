@@ -145,3 +145,14 @@ describe('batches', () => {
 function blockFor(ms: number): string {
   return `return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${ms})`;
 }
+
+it('keeps the process running only while a thread has a job', async () => {
+  const countPorts = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'MessagePort').length;
+  const [pool, before] = [createPool(1), countPorts()];
+  for (let job = 0; job < 2; job++) {
+    const result = run(pool, 'return 1');
+    expect(countPorts()).toBeGreaterThan(before);
+    await result;
+    expect(countPorts()).toBe(before);
+  }
+});
