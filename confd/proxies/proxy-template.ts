@@ -7,7 +7,6 @@ import type { TemplateCache } from '../templates/template-cache.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 import type { ProxyOptions } from './common/settings.ts';
 import { findBlocker } from './common/sites.ts';
-import { differOnlyIn } from './common/validated-text.ts';
 import { CompanionFiles } from './companion-files.ts';
 import { HistoryFile } from './includes/history-file.ts';
 import { type Includes, NO_INCLUDES } from './includes/include-files.ts';
@@ -246,11 +245,13 @@ export class ProxyTemplate {
       canSplit: () => version.features.readsCanaries && this.canSplit,
       findTcpObstacle: () => PROXIES[proxy.name].findTcpObstacle?.(this.#installed.options),
     };
-    const validated = this.#source.isBuiltIn ? PROXIES[proxy.name].validatedText : undefined;
+    const { isBuiltIn } = this.#source;
     const template: CompiledTemplate = {
       ...version.base,
       staysValid: (before, after, checkCommand) =>
-        validated !== undefined && isOwnCheck(proxy, checkCommand) && differOnlyIn(validated, before, after),
+        isBuiltIn &&
+        isOwnCheck(proxy, checkCommand) &&
+        (PROXIES[proxy.name].staysValid?.(before, after, version.includes.texts) ?? false),
       render: (keys, inputs) => {
         const { output, ...rendered } = renderVersion(version, context, keys, inputs);
         // An earlier version is rendered too, as the fallback.

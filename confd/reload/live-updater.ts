@@ -51,6 +51,8 @@ export class LiveUpdater {
       if (typeof update === 'string') return needsReload(update);
       const obstacle = await runtime.apply(update);
       if (obstacle !== undefined) return needsReload(obstacle);
+      for (const backend of update.addedBackends)
+        log.info({ dest, backend }, 'added a route to HAProxy without a reload');
       log.info({ dest, servers: update.servers.length }, 'updated HAProxy servers without a reload');
       hooks.onLiveChange?.(dest);
       return true;

@@ -73,8 +73,8 @@ export interface ProxyDefinition {
   readonly findOptionFault?: (files: OptionFiles) => string | undefined;
   /** Whether the template can split the requests during a canary analysis. */
   canSplit?(options: TemplateOptions): boolean;
-  /** See validated-text.ts. */
-  readonly validatedText?: RegExp;
+  /** Whether an output of the built-in template can skip the check, if the proxy runs `before`. See validated-text.ts. */
+  staysValid?(before: Buffer, after: Buffer, texts: IncludeTexts): boolean;
   /** Explains why the proxy cannot serve TCP routes. */
   findTcpObstacle?(options: TemplateOptions): string | undefined;
   /** Names what this build lacks for `--trusted-proxies` and `--proxy-protocol-from`. */

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ROUTE_DEFAULTS } from '../../reload/haproxy/dynamic-backends.ts';
 import { type ProxyDefinition, type ResourceFields, resolvePidFile, resolveSocket } from '../common/setup.ts';
+import { differOnlyIn } from '../common/validated-text.ts';
 import { findBoundaryFault } from '../includes/boundary.ts';
 import { checkHaproxyBoundary } from './boundary.ts';
 import { findOptionFault } from './option-faults.ts';
@@ -30,7 +31,9 @@ export const haproxy: ProxyDefinition = {
   findIncludeFault: (texts) => findBoundaryFault(texts, checkHaproxyBoundary),
   findOptionFault,
   canSplit: () => true,
-  validatedText: VALIDATED_TEXT,
+  // After a runtime update, only the check would notice that a file of the user's is gone, so that HAProxy could not start again.
+  staysValid: (before, after, texts) =>
+    texts.size === 0 && !after.includes(' ca-file ') && differOnlyIn(VALIDATED_TEXT, before, after),
   removeListeners: (config) => config.slice(0, config.search(DEFAULTS_HEADER)),
 
   describePackaged() {

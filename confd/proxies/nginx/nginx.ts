@@ -2,6 +2,7 @@ import { dirname, join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/files/read-file.ts';
 import { isAtLeast } from '../common/build.ts';
 import { type ProxyBuild, type ProxyDefinition, resolvePidFile } from '../common/setup.ts';
+import { differOnlyIn } from '../common/validated-text.ts';
 import { findIncludeFault, findOptionFault } from './include-faults.ts';
 import { chooseDest, MAIN_FILE, substituteSample } from './main-file.ts';
 import { canDefineMaps } from './request-id.ts';
@@ -21,7 +22,7 @@ export const nginx: ProxyDefinition = {
   findIncludeFault,
   findOptionFault,
   findTcpObstacle,
-  validatedText: VALIDATED_TEXT,
+  staysValid: (before, after) => differOnlyIn(VALIDATED_TEXT, before, after),
   canSplit: ({ build, standalone }) =>
     hasMaps(build) && (standalone !== undefined || canDefineMaps(readFileOrEmpty(MAIN_FILE))),
   findTrustRequirement: ({ details }) =>

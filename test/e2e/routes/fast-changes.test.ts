@@ -1,5 +1,5 @@
 /** Changes to instances and plain routes skip the proxy's check, and HAProxy 3.4 takes them without a reload. */
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, type TestContext } from 'vitest';
 import { findPeer, requirePeers } from '../../support/peers.ts';
@@ -34,6 +34,26 @@ it.for(['nginx', 'haproxy'] as const)('%s checks only what Roster has not valida
   await eventually(() => balancer.ask('api.localhost')).toBe('api');
   expect(await isChecked(balancer.register('shop/1', ['shop.localhost/cart:strip']))).toBe(true);
   await eventually(() => balancer.ask('shop.localhost', '/cart')).toBe('shop');
+});
+
+it('HAProxy notices at a runtime update that its file could no longer be loaded', async (context) => {
+  requirePeers(context, 'haproxy');
+  const balancer = new Balancer('haproxy');
+  onTestFinished(() => balancer.close());
+  await balancer.open();
+  const list = join(balancer.directory, 'allowed');
+  await writeFile(list, '127.0.0.1\n');
+  await balancer.writeInclude('admin.localhost', `http-request deny unless { src -f ${list} }`);
+  await balancer.register('admin/1', ['admin.localhost']);
+  await balancer.register('web/1', ['web.localhost']);
+  await balancer.start(['--confdir', balancer.confDir]);
+  expect(await balancer.ask('admin.localhost')).toBe('admin');
+
+  await rm(list);
+  await balancer.register('web/2', ['web.localhost'], { port: await balancer.listen('second') });
+  await eventually(() => balancer.ask('admin.localhost')).toBe(503);
+  await eventually(() => balancer.ask('web.localhost')).toBe('second');
+  expect(await balancer.readFile()).not.toContain(list);
 });
 
 async function startDynamic(context: TestContext): Promise<Balancer> {

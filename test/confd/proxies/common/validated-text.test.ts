@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { differOnlyIn } from '../../../../confd/proxies/common/validated-text.ts';
 import { PROXIES } from '../../../../confd/proxies/proxies.ts';
 import { renderSample } from '../sample-sites.ts';
 
@@ -11,11 +10,16 @@ describe.each([
   const render = (...routes: string[]): string =>
     renderSample(name, { version, services: { web: ['a.test', 'z.test'], api: routes } });
   const skipsCheck = (before: string, after: string): boolean =>
-    differOnlyIn(PROXIES[name].validatedText!, Buffer.from(before), Buffer.from(after));
+    PROXIES[name].staysValid!(Buffer.from(before), Buffer.from(after), new Map());
 
   it('skips the check for another address', () => {
     const text = render('b.test/api:strip');
     expect(skipsCheck(text, text.replaceAll(' 10.0.1.1:80 weight', ' [fd00::1]:8080 weight'))).toBe(true);
+  });
+
+  it('checks a file that names a CA, unless a reload follows anyway', () => {
+    const text = render('b.test:https');
+    expect(skipsCheck(text, text.replaceAll(' 10.0.0.1:80 weight', ' 10.0.0.9:80 weight'))).toBe(name === 'nginx');
   });
 
   it('checks a server with a hostname', () => {
