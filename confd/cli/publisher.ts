@@ -23,6 +23,8 @@ export const LEASE_SECONDS = 30;
 const SETTLE_MS = 50;
 /** Minimum time between two updates, so that a busy template does not fill the store's history. */
 const UPDATE_INTERVAL_MS = 1_000;
+/** An update visits every report, so with thousands of them, that interval would take a fifth of a core. */
+const INTERVAL_MS_PER_REPORT = 1;
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 10_000;
 /** After a template has been failing for this long, its report is no longer updated after each attempt. */
@@ -100,7 +102,8 @@ export class Publisher extends ManagedKeys implements StatusPublisher {
     this.#readTemplates = read;
     this.#hasTemplates = true;
     if (this.#isClosed || !this.#isEnabled) return;
-    const delayMs = Math.max(SETTLE_MS, this.#updatedAtMs + UPDATE_INTERVAL_MS - performance.now());
+    const intervalMs = Math.max(UPDATE_INTERVAL_MS, this.#reports.size * INTERVAL_MS_PER_REPORT);
+    const delayMs = Math.max(SETTLE_MS, this.#updatedAtMs + intervalMs - performance.now());
     this.#timer ??= setTimeout(() => this.#collectReports(), delayMs);
   }
 
