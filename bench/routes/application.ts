@@ -47,13 +47,13 @@ http {
   return port;
 }
 
-export interface Listener {
+export interface ProxyPort {
   readonly port: number;
   readonly https?: boolean | undefined;
 }
 
 /** Whether a new connection reaches the application, at `address` if given. A proxy's own 200 response does not count. */
-export function isServed({ port, https }: Listener, host: string, address?: string): Promise<boolean> {
+export function isServed({ port, https }: ProxyPort, host: string, address?: string): Promise<boolean> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
     const options = { host: '127.0.0.1', port, headers: { host }, agent: false, signal, ...TLS_OPTIONS };

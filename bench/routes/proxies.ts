@@ -14,7 +14,7 @@ import { sendInBatches } from '../support/batches.ts';
 import { steadyPort } from '../support/ports.ts';
 import { type StartProgramOptions, startProgram, startRoster } from '../support/programs.ts';
 import { startServers } from '../support/servers.ts';
-import { formatHost, formatService, type Listener } from './application.ts';
+import { formatHost, formatService, type ProxyPort } from './application.ts';
 import { CERTIFICATE_DIRECTORY, createCertificates, resolveCertificate } from './certificates.ts';
 import { listDescendants } from './processes.ts';
 import { CHANGES, type RoutingTrial, TRIAL_DIRECTORY } from './trial.ts';
@@ -25,7 +25,7 @@ const LOOPBACK = '127.0.0.1';
 
 type Address = Pick<InstanceDefinition, 'ip' | 'port'>;
 
-export interface BenchmarkedProxy extends Listener {
+export interface BenchmarkedProxy extends ProxyPort {
   /** The process that applies route changes: the renderer, or Traefik itself. */
   readonly controllerPid: number;
   /** The proxy's own processes, starting with its main process. */

@@ -1,7 +1,6 @@
 /** The part of a template resource that concerns a proxy, and the renderer's settings for it. */
 import { basename, dirname, join } from 'node:path';
 import type { Logger } from '../../lib/log/log.ts';
-import type { Command } from '../../lib/process/command.ts';
 import type { RouteCatalog } from '../routes/route-catalog.ts';
 import type { EngineSetting } from '../templates/engine-choice.ts';
 import type { ProxyOptions } from './common/settings.ts';
@@ -32,8 +31,7 @@ export const isProxyTarget = ({ src, proxy }: ProxyTarget): boolean =>
   proxy !== undefined || basename(src) === TEMPLATE_NAME;
 
 /** Any other `check_cmd` is the user's, and may have rules of its own. */
-export const isOwnCheck = ({ name }: ProxyOptions, command: Command): boolean =>
-  typeof command !== 'string' && basename(command[0] ?? '').startsWith(name);
+export const isOwnCheck = ({ name }: ProxyOptions, program: string): boolean => basename(program).startsWith(name);
 
 export const usesDefaultDir = ({ proxy }: ProxyTarget): boolean => proxy?.standalone?.defaultConfDir !== undefined;
 

@@ -11,8 +11,8 @@ import { CompanionFiles } from './companion-files.ts';
 import { HistoryFile } from './includes/history-file.ts';
 import { type Includes, NO_INCLUDES } from './includes/include-files.ts';
 import { type IncludeChecks, IncludeStore } from './includes/include-store.ts';
-import { InstalledProxy } from './installed-proxy.ts';
 import { DEFAULT_PAGE, type MaintenancePage, readMaintenancePage } from './includes/maintenance-page.ts';
+import { InstalledProxy } from './installed-proxy.ts';
 import { CombinationChecker } from './options/combination-checker.ts';
 import { listUsedCombinations } from './options/used-combinations.ts';
 import { PROXIES } from './proxies.ts';
@@ -248,9 +248,9 @@ export class ProxyTemplate {
     const { isBuiltIn } = this.#source;
     const template: CompiledTemplate = {
       ...version.base,
-      staysValid: (before, after, checkCommand) =>
+      staysValid: (before, after, checker) =>
         isBuiltIn &&
-        isOwnCheck(proxy, checkCommand) &&
+        isOwnCheck(proxy, checker) &&
         (PROXIES[proxy.name].staysValid?.(before, after, version.includes.texts) ?? false),
       render: (keys, inputs) => {
         const { output, ...rendered } = renderVersion(version, context, keys, inputs);

@@ -2,6 +2,7 @@
 
 import { availableParallelism } from 'node:os';
 import { readFileOrEmpty } from '../../lib/files/read-file.ts';
+import { DEFAULT_TIMEOUT_MS } from '../../model/routes/options.ts';
 import { LIVE_TABLE_EXTENSION, ROUTE_TABLE_EXTENSION } from '../reload/haproxy/live-tables.ts';
 import { type Refusals, refusePorts, refuseRedirects } from '../routes/refusals.ts';
 import type { TemplateData } from '../templates/go/template-data.ts';
@@ -23,6 +24,7 @@ import { listRequestHeaders as listHaproxyHeaders } from './haproxy/request-head
 import { formatWorkerIdentity } from './haproxy/worker-identity.ts';
 import { GLOBAL, type Includes } from './includes/include-files.ts';
 import { DEFAULT_PAGE } from './includes/maintenance-page.ts';
+import { listInstanceIds } from './nginx/access-log.ts';
 import { type AdaptedSites, adaptSites } from './nginx/adapt-sites.ts';
 import { matchClientCertificateSites } from './nginx/client-certificates.ts';
 import { choosePoolSize } from './nginx/connection-pools.ts';
@@ -30,8 +32,6 @@ import { canRemoveAliases } from './nginx/header-aliases.ts';
 import { CONNECTIONS_PER_WORKER } from './nginx/listeners.ts';
 import { MAIN_FILE } from './nginx/main-file.ts';
 import { splitPage } from './nginx/maintenance.ts';
-import { DEFAULT_TIMEOUT_MS } from '../../model/routes/options.ts';
-import { listInstanceIds } from './nginx/access-log.ts';
 import { canDefineMaps, setsRequestId } from './nginx/request-id.ts';
 import { parseDirectives } from './nginx/syntax.ts';
 import { listUpstreams } from './nginx/upstreams.ts';

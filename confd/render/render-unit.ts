@@ -202,9 +202,10 @@ export class RenderUnit implements KeyReader {
   /** Whether the output can skip a check, because the service runs a version that differs only in validated parts. */
   isKnownValid({ template, content }: Output, checkCommand: Command | undefined): boolean {
     const { loaded } = this;
-    if (checkCommand === undefined || content === undefined || loaded?.content === undefined) return false;
+    const checker = typeof checkCommand === 'string' ? undefined : checkCommand?.[0];
+    if (checker === undefined || content === undefined || loaded?.content === undefined) return false;
     if (this.failed || !this.isConfirmed || loaded.template !== template) return false;
-    return template?.staysValid?.(loaded.content, content, checkCommand) ?? false;
+    return template?.staysValid?.(loaded.content, content, checker) ?? false;
   }
 
   /** Stages and checks an output. Resolves with undefined if the disk need not be read. Rejects if it is unusable. */

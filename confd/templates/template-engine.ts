@@ -17,7 +17,6 @@ import {
 } from './engine-choice.ts';
 import { GoTemplate } from './go/template.ts';
 import { type Partials, Template, TemplateError } from './handlebars.ts';
-import type { Command } from '../../lib/process/command.ts';
 import type { RenderInputs } from './render-inputs.ts';
 import type { TemplateSources } from './template-sources.ts';
 
@@ -31,8 +30,8 @@ export interface CompiledTemplate {
   outline(): TemplateOutline;
   /** Returns the content of the target. Throws {@link TemplateError}. */
   render(keys: TrackingReader, moment: RenderInputs): Buffer;
-  /** Given two of its outputs, whether `checkCommand` has nothing to find in `after` if it accepts `before`. */
-  readonly staysValid?: (before: Buffer, after: Buffer, checkCommand: Command) => boolean;
+  /** Given two of its outputs, whether the program `checker` has nothing to find in `after` if it accepts `before`. */
+  readonly staysValid?: (before: Buffer, after: Buffer, checker: string) => boolean;
 }
 
 const LANGUAGE_LABELS = { go: 'a Go template', handlebars: 'Handlebars' } as const;

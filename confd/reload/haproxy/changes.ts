@@ -1,5 +1,5 @@
 /** Compares two HAProxy configurations and finds the runtime changes that are equivalent to a reload. */
-import { type HaproxyBackend, parseSection, type Section, splitSections } from './config.ts';
+import { type HaproxyBackend, type HaproxySection, parseSection, splitSections } from './config.ts';
 import { parseDynamicBackend } from './dynamic-backends.ts';
 import { listTableChanges, omitTableNames, type TableChange } from './live-tables.ts';
 import { canBeAdded, type HaproxyServer, haveSameAddress, haveSameOptions } from './server.ts';
@@ -47,7 +47,7 @@ export function planUpdate(before: string, after: string): Update | string {
   );
 }
 
-function planAddedBackend(section: Section): ServerChange[] | string {
+function planAddedBackend(section: HaproxySection): ServerChange[] | string {
   const backend = parseDynamicBackend(section);
   if (backend === undefined) return `the backend ${section.name} cannot be added at runtime`;
   return planBackend({ ...backend, servers: new Map(), rankedBackups: [] }, backend);

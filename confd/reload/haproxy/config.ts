@@ -21,7 +21,7 @@ export interface HaproxyBackend {
 }
 
 /** A section's lines are parsed only on demand, because a change leaves most of them as they were. */
-export interface Section {
+export interface HaproxySection {
   /** Empty for the text before the first section. */
   readonly kind: string;
   readonly name: string;
@@ -75,10 +75,10 @@ const OPAQUE_KEYWORD = /\n[ \t\r]*(?!\w[\w.-]*(?![^ \t\r\n#]))[^ \t\r\n#]/;
 const TLS_DEFAULT = /\n[ \t\r]*(?:ssl-default-server-|ca-base|crt-base)/;
 
 /** Returns undefined if even the section boundaries cannot be determined reliably. */
-export function splitSections(config: string): Section[] | undefined {
+export function splitSections(config: string): HaproxySection[] | undefined {
   if (OPAQUE_KEYWORD.test(`\n${config}`) || readsLoadTimeValues(config)) return undefined;
   const [start = '', ...texts] = `\n${config}`.split(SECTION_START);
-  const sections: Section[] = [{ kind: '', name: '', text: start }];
+  const sections: HaproxySection[] = [{ kind: '', name: '', text: start }];
   const backendNames = new Set<string>();
   const namedDefaults = new Map<string, Readonly<Settings>>();
   // A file that starts with a backend is one of several, and inherits its defaults from another file.
@@ -110,7 +110,7 @@ export function splitSections(config: string): Section[] | undefined {
   return sections;
 }
 
-export function parseSection({ name, text, defaults }: Section): ParsedSection {
+export function parseSection({ name, text, defaults }: HaproxySection): ParsedSection {
   const lines = splitLines(text);
   const parsed = new Set<Line>();
   const backend = defaults && parseBackend(name, lines.slice(1), { ...defaults }, parsed);

@@ -3,7 +3,7 @@
  * servers from a `defaults` section, which cannot have the rule that selects a canary. Canaries are backups, so that rule has no
  * effect until the backend gets one, and HAProxy is reloaded then.
  */
-import { type HaproxyBackend, parseSection, type Section } from './config.ts';
+import { type HaproxyBackend, type HaproxySection, parseSection } from './config.ts';
 import { findTable, LIVE_TABLE_EXTENSION, requireTable } from './live-tables.ts';
 import { buildSilentStep, type HaproxySession, runSteps } from './session.ts';
 
@@ -15,7 +15,7 @@ export const CANARY_SELECTION = 'use-server %[var(txn.canary)] if { var(txn.cana
 const formatMark = (backend: string): string => `${backend}/added`;
 
 /** Returns undefined unless the section can be added at runtime. */
-export function parseDynamicBackend(section: Section): HaproxyBackend | undefined {
+export function parseDynamicBackend(section: HaproxySection): HaproxyBackend | undefined {
   if (section.defaults?.origin !== ROUTE_DEFAULTS) return undefined;
   const { structure, backend } = parseSection(section);
   const hasBackups = backend?.servers.values().some(({ options }) => options.has('backup'));
