@@ -35,7 +35,7 @@ import { ListingCache } from './listing-cache.ts';
 import { rejectMistypedPrefix } from './prefix-typos.ts';
 import { loadConfiguration, openReader, parseConfigRef } from './releases.ts';
 import { createRolloutStatus, createStatus, formatJson, type JsonStatus } from './status-json.ts';
-import { readUnreported, warnHeld, warnLost } from './unreachable.ts';
+import { printSilent, readUnreported, warnHeld, warnLost } from './unreachable.ts';
 
 /** Exit code when an instance is out of sync. */
 const EXIT_OUT_OF_SYNC = 2;
@@ -133,6 +133,7 @@ export async function showStatus(context: Context, args: readonly string[], all:
   if (format === 'json') context.print(formatJson(statuses, unreported, isOverview));
   else if (prefixes.length === 0)
     context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
+  if (format !== 'json') printSilent(context, unreported.rows, all);
   warnHeld(context, unreported.rows);
   warnLost(context, unreported.rows.filter(isLost));
   if (unreported.rows.some(isHeld)) context.exitCode = EXIT_OUT_OF_SYNC;

@@ -15,7 +15,7 @@ import type { Context } from '../../context/context.ts';
 import { sanitizeForTerminal } from '../../output/columns.ts';
 import { ReadableStore } from '../../queries/readable-store.ts';
 import { listNames } from '../rollouts/format.ts';
-import { formatNameList } from '../services/format.ts';
+import { formatNameList, formatQuantity } from '../services/format.ts';
 import { buildView, readSources, warnPermissionDenied } from '../services/read-fleet.ts';
 
 export interface UnreportedView {
@@ -88,4 +88,12 @@ export function warnLost(context: Context, lost: readonly Row[]): void {
   if (lost.length === 0) return;
   const names = sanitizeForTerminal(formatNameList(listNames(lost)));
   context.warn(`Warning: these instances are not reporting, and may run the previous values:\n  ${names}`);
+}
+
+/** This is no warning, because such an instance may report under another name. */
+export function printSilent(context: Context, rows: readonly Row[], all: boolean): void {
+  const names = listNames(rows.filter(({ cause }) => cause === 'silent'));
+  if (names.length === 0) return;
+  context.print(`Found no report for ${formatQuantity(names.length, 'registered instance')}.`);
+  for (const name of all ? names : []) context.print(`  ${sanitizeForTerminal(name)}`);
 }

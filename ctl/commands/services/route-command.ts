@@ -63,10 +63,14 @@ async function showRoutes(context: Context, service: string | undefined, withRat
   if (traffic.isDenied && routes.length > 0) warnPermissionDenied(context, [TRAFFIC_PREFIX]);
   warnIfUnregistered(context, view, service);
   if (service !== undefined && routes.length === 0) await requireService(context, view, service);
-  warnIfHeld(context, view, routes, service);
+  const isPartial = warnIfHeld(context, view, routes, service);
   if (json) context.print(JSON.stringify(routes.map(routeToJson)));
   else if (routes.length > 0) printRoutes(context, routes);
-  else printText(context, `No routes found${service === undefined ? '' : ` for ${quote(service)}`}.`);
+  else
+    printText(
+      context,
+      `No routes ${isPartial ? 'are known' : 'found'}${service === undefined ? '' : ` for ${quote(service)}`}.`,
+    );
 }
 
 /** A service's name may look like a host, so a URL needs a slash. */
@@ -95,13 +99,13 @@ async function showUrl(context: Context, url: string, withRates: boolean): Promi
   const selected = all.filter((route) => isSelected(found, route));
   const routes = withRates ? await addRates(context, { view, traffic }, selected) : selected;
   if (found.doubt !== undefined) context.warn(`Warning: ${URL_DOUBTS[found.doubt]}`);
-  warnIfHeld(context, view, all, undefined);
+  const isPartial = warnIfHeld(context, view, all, undefined);
   if (json) {
     const { answers, doubt } = found;
     const summary = { ...request, answers, doubt: doubt && URL_DOUBTS[doubt] };
     return context.print(JSON.stringify({ ...summary, routes: routes.map(routeToJson) }));
   }
-  printUrlAnswers(context, request, found);
+  printUrlAnswers(context, request, found, isPartial);
   if (routes.length === 0) return;
   context.print('');
   printRoutes(context, routes);
@@ -118,8 +122,13 @@ function warnIfUnregistered(context: Context, view: FleetView, only: string | un
   }
 }
 
-/** Only a renderer still knows the routes of an expired instance, and its report is limited. */
-function warnIfHeld(context: Context, view: FleetView, routes: readonly RouteStatus[], only: string | undefined): void {
+/** Only a renderer still knows the routes of an expired instance, and its report is limited. Returns whether routes may be missing. */
+function warnIfHeld(
+  context: Context,
+  view: FleetView,
+  routes: readonly RouteStatus[],
+  only: string | undefined,
+): boolean {
   const listed = new Set(routes.map(({ service }) => service));
   const names = view.services
     .filter(
@@ -129,4 +138,5 @@ function warnIfHeld(context: Context, view: FleetView, routes: readonly RouteSta
     .map(({ name }) => name);
   if (names.length > 0)
     context.warn(`Warning: the held instances of ${formatNameList(names)} may have routes that are not listed`);
+  return names.length > 0;
 }

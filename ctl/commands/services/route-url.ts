@@ -23,19 +23,29 @@ const INSTANCE_COLUMNS: Column<UrlReceiver>[] = [
   { title: 'WEIGHT', cell: ({ weight }) => `${weight}` },
 ];
 
-function describeAnswer({ status, fault, route, service, path }: UrlAnswer, request: RouteRequest): string {
+function describeAnswer(
+  { status, fault, route, service, path }: UrlAnswer,
+  request: RouteRequest,
+  isPartial: boolean,
+): string {
   if (fault !== undefined) return `gets 400, because ${FAULTS[fault]}`;
-  if (status === 404) return 'gets 404, because no route matches it';
+  if (status === 404) return isPartial ? 'matches none of the known routes' : 'gets 404, because no route matches it';
   if (status !== undefined) return `gets ${status} from the route ${route} of ${service}`;
   return `goes to ${service}${path === request.path ? '' : ` as ${path}`}, by the route ${route}`;
 }
 
-export function printUrlAnswers(context: Context, request: RouteRequest, { answers }: UrlAnswers): void {
+/** `isPartial` is set if the load balancers may have routes that the answers do not cover. */
+export function printUrlAnswers(
+  context: Context,
+  request: RouteRequest,
+  { answers }: UrlAnswers,
+  isPartial: boolean,
+): void {
   for (const [at, answer] of answers.entries()) {
     const { renderers, instances, held } = answer;
     const place = renderers.length === 0 ? '' : `On ${formatNameList(renderers)}, `;
     if (at > 0) context.print('');
-    printText(context, `${place}${request.host}${request.path} ${describeAnswer(answer, request)}.`);
+    printText(context, `${place}${request.host}${request.path} ${describeAnswer(answer, request, isPartial)}.`);
     if (instances.length > 0) {
       context.print('');
       printColumns(context, INSTANCE_COLUMNS, instances);

@@ -179,6 +179,22 @@ it.each([
   expect(/not reporting.*\n {2}b\n/.test((await readStatus()).stderr)).toBe(isMissing);
 });
 
+it('counts the instances that have no report, and names them with --all', async () => {
+  await declareReads(PREFIX);
+  await putProcess('host-b', true, { role: 'agent', reads: { web: [PREFIX] }, details: { meta: {}, checks: [] } });
+  for (const [key, value] of Object.entries(buildInstanceKeys('web', 'host-b', { id: 'b' })))
+    await client.put(key, value);
+  const line = 'Found no report for 1 registered instance.\n';
+  expect((await ctl(`config status ${PREFIX}`)).stdout.split('\n').at(-2)).toBe(line.trim());
+  expect((await ctl(`config status ${PREFIX} --all`)).stdout).toContain(`${line}  b\n`);
+});
+
+it("does not deny the routes of a held instance that no load balancer's report lists", async () => {
+  await putProcess('proxy', true, { holds: HOLDS });
+  expect((await ctl('route list')).stdout).toBe('No routes are known.\n');
+  expect((await ctl('route list http://web.test/')).stdout).toBe('web.test/ matches none of the known routes.\n');
+});
+
 it('keeps waiting if the only instance is held, and after it is registered again', async () => {
   await putProcess('proxy', true, { holds: HOLDS });
   await declareReads(PREFIX);
