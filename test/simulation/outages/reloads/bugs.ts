@@ -11,7 +11,7 @@ type Row = readonly [name: string, checker: string, faults: string, file: string
 
 // biome-ignore format: A table.
 const ROWS: readonly Row[] = [
-  ['skips-check', 'unchecked', 'goodKeys', TARGET_FILE, '!syncOnly && this.#resource.checkCommand !== undefined', 'false'],
+  ['skips-check', 'unchecked', 'goodKeys', TARGET_FILE, '!isValid && this.#resource.checkCommand !== undefined', 'false'],
   ['reloads-unchecked', 'needless', 'twoKeyChanges,fullDisk,shared,top-level', MACHINE, '|| blockers.size > 0', ''],
   ['no-unchecked-marker', 'unchecked', 'killDuringChange,top-level', FILE_SET, 'await file.markUnchecked();', ';'],
   ['checks-while-reading', 'unchecked', 'twoKeyChanges,top-level', MACHINE, '!(isReading &&', '!(false &&'],
