@@ -31,7 +31,7 @@ export const isProxyTarget = ({ src, proxy }: ProxyTarget): boolean =>
   proxy !== undefined || basename(src) === TEMPLATE_NAME;
 
 /** Any other `check_cmd` is the user's, and may have rules of its own. */
-export const isOwnCheck = ({ name }: ProxyOptions, program: string): boolean => basename(program).startsWith(name);
+export const isOwnCheck = ({ name }: ProxyOptions, program: string): boolean => basename(program) === name;
 
 export const usesDefaultDir = ({ proxy }: ProxyTarget): boolean => proxy?.standalone?.defaultConfDir !== undefined;
 

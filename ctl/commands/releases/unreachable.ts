@@ -90,7 +90,7 @@ export function warnLost(context: Context, lost: readonly Row[]): void {
   context.warn(`Warning: these instances are not reporting, and may run the previous values:\n  ${names}`);
 }
 
-/** This is no warning, because such an instance may report under another name. */
+/** This is not a warning, because such an instance may report under another name. */
 export function printSilent(context: Context, rows: readonly Row[], all: boolean): void {
   const names = listNames(rows.filter(({ cause }) => cause === 'silent'));
   if (names.length === 0) return;
