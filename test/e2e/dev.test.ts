@@ -157,6 +157,8 @@ describe('roster dev', () => {
   });
 
   it.skipIf(TIER === 'quick')('rejects a broken build, and shows its analysis in the console', async () => {
+    // An instance that is still returning from the halted release would count as a canary.
+    runCommand('rosterctl service wait orders --healthy 3 --rendered');
     const tab = chromium === undefined ? undefined : await openConsole();
     await tab?.page.goto(`${url}#/services/orders`);
     const shown = tab?.page.getByText(/Canary analysis, step 1 of 2: the new instances have failed [1-9]/).waitFor();
